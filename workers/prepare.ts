@@ -12,6 +12,8 @@ import { classify, FULL_DISK, isDiskFull, isOutOfSlots, isStopped } from "#postg
 import { isUnverified } from "#postgres-client/client.ts";
 import { TlsError, VERIFY_REMEDY } from "#postgres-client/tls.ts";
 import { accessRemedy, connectionRemedy, isLoginTimeout, STOPPED_REMEDY } from "#postgres/remedies.ts";
+import { isCopy } from "#postgres/restores/copies.ts";
+import { openMigrationPool } from "#postgres/schema/migrate.ts";
 import { chosenDatabaseVariable, type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type EventLogKind, eventLogKind } from "#runtime/settings/event-log/kind.ts";
@@ -124,9 +126,12 @@ async function prepareDatabase(
   );
 }
 
-/** A server takes the events topic as proof that Kafka is the log, so it is not created before the database has agreed. */
+/**
+ * A server takes the events topic as proof that Kafka is the log, so it is not created before the database has agreed.
+ * The topics that a copy finds in Kafka may be the original's, so it leaves them as they are.
+ */
 function prepareTopics(
-  { eventLog, waitMs, log }: PrepareOptions,
+  { databaseUrl, connectTimeoutMs, eventLog, logKind, waitMs, log }: PrepareOptions,
   isChosen: boolean,
 ): Promise<string | undefined> {
   return withRetries(
@@ -137,8 +142,13 @@ function prepareTopics(
       isTransient: (error) => !(error instanceof TopicMismatchError || error instanceof RequestRefusedError),
     },
     async () => {
-      if (isChosen || (await eventLog.admin.hasTopic(eventLog.topics[0].name)))
-        await eventLog.ensureTopics(log, { isVerbose: true });
+      const hasTopic = () => eventLog.admin.hasTopic(eventLog.topics[0].name);
+      if (isChosen && logKind !== "postgres") {
+        await using db = openMigrationPool({ url: databaseUrl, connectTimeoutMs, logger: log });
+        if ((await isCopy(db.pool)) && (await hasTopic()))
+          return log.info("This database is a copy, so the topics were left as they are");
+      }
+      if (isChosen || (await hasTopic())) await eventLog.ensureTopics(log, { isVerbose: true });
     },
   );
 }

@@ -6,6 +6,7 @@ import { promisify } from "node:util";
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { becomeOriginal, markAsCopy } from "#postgres/restores/copies.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
@@ -64,6 +65,30 @@ test("prepares a new database and new topics, and changes nothing the second tim
   expect(await prepare({ ...options, log: again })).toEqual([]);
   expect(again.lines.map(([, message]) => message)).not.toContain("Topic created");
   expect(again.lines).toContainEqual(["info", "Database is up to date", { applied: 0 }]);
+});
+
+test("on a copy, creates missing topics but leaves the original's topics as they are", async () => {
+  await using database = await createTestDatabase();
+  await using db = openDatabase(database.url);
+  const topics = topicSettings();
+  await using _topics = broker.owning(topics.events, topics.deadLetters);
+  /** Returns whether the retention of a topic was corrected. */
+  async function prepareWith(eventsRetentionMs: number): Promise<boolean> {
+    const eventLog = await broker.openLog({ topics: { ...topics, eventsRetentionMs } });
+    const log = createRecordingLogger();
+    expect(await prepare({ databaseUrl: database.url, eventLog, waitMs: 50_000, log })).toEqual([]);
+    return log.lines.some(([, message]) => /corrected/i.test(message));
+  }
+  const retention = async () =>
+    (await broker.admin.describeTopics([topics.events])).get(topics.events)?.config.get("retention.ms");
+
+  await markAsCopy(db.pool);
+  await prepareWith(86_400_000);
+  expect([await prepareWith(3_600_000), await retention()]).toEqual([false, "86400000"]);
+
+  await becomeOriginal(db.pool, undefined);
+  expect(await prepareWith(3_600_000)).toBe(true);
+  await expect.poll(retention).toBe("3600000");
 });
 
 test("waits for services that are still starting", async () => {
