@@ -9,8 +9,10 @@ import {
   checkCanSign,
   checkCustomHeader,
   classifyResponse,
+  createForgeryTest,
   createSigner,
   createWebhookEncoder,
+  FORGERY,
   formatOf,
   PROVIDERS,
   readAddedHeaders,
@@ -18,7 +20,7 @@ import {
   type Signing,
   withSecond,
 } from "../../sdk/deliveries/webhook-request.ts";
-import { type Webhook, WebhookSchema } from "../../sdk/gen/weir/v1/subscription_pb.ts";
+import { type Webhook, WebhookFormat, WebhookSchema } from "../../sdk/gen/weir/v1/subscription_pb.ts";
 import { type ConsumeHandler, type PlainEvent } from "../../sdk/index.ts";
 import { duration, filterArgument, integer, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -26,7 +28,7 @@ import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { connectionNotices } from "../command/connection-notices.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { UsageError } from "../command/usage-error.ts";
-import { excerpt } from "../command/layout.ts";
+import { excerpt, nameOf } from "../command/layout.ts";
 import { jsonLine } from "../command/json.ts";
 import { addTenantOption, parentOf, type TenantOption } from "../deliveries/subcommand.ts";
 import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
@@ -137,7 +139,7 @@ async function listen(given: Options, givenFilter = ""): Promise<number> {
     if (subscription.name.startsWith("tenants/")) {
       const withDefaults = (await client.subscriptions.previewWebhook({ parent, webhook })).webhook;
       target = targetOf(options, withDefaults!, headers, secret);
-    }
+    } else target = { ...target, encode: refusingForgeries(target.encode, webhook, filter) };
     await warnOfUnknownTypes(options, filter, { subscription: subscription.name });
     process.stderr.write(
       `Forwarding ${filter === "" ? "all" : "matching"} events to ${target.url.href} through ${subscription.name}.\n` +
@@ -218,6 +220,15 @@ function encoderOf({ format, template, eventHeaders }: Webhook): Target["encode"
   } catch (error) {
     throw new UsageError((error as Error).message);
   }
+}
+
+/** Not for a tenant, who is not told who sent an event. */
+function refusingForgeries(encode: Target["encode"], webhook: Webhook, filter: string): Target["encode"] {
+  const isForgery = createForgeryTest({ ...webhook, format: nameOf(WebhookFormat, webhook.format) }, filter);
+  return (message) => {
+    if (isForgery({ event: message.cloudEvent!, principal: message.principal })) throw new Error(FORGERY);
+    return encode(message);
+  };
 }
 
 function isSuccess({ status = 0 }: Forwarded): boolean {

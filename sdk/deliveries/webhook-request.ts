@@ -17,6 +17,7 @@ export {
   type Signing,
   withSignatures,
 } from "../../lib/core/signatures/signer.ts";
+export { createForgeryTest, FORGERY } from "../../lib/core/sources/forgery.ts";
 export { withQuery } from "../../lib/core/sources/kept.ts";
 export { readAddedHeaders } from "../../lib/core/subscriptions/added-headers.ts";
 export { checkCustomHeader } from "../../lib/core/subscriptions/custom-headers.ts";

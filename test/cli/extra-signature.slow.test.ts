@@ -3,12 +3,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
+import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 
 import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
 import { LIBRARIES } from "../support/deliveries/provider-libraries.ts";
 import { type Run, runWithEnv, startCommand } from "../support/cli/command.ts";
+import { createClients } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 
 let fixture: DeliveryFixture;
 let env: Record<string, string>;
@@ -126,6 +129,37 @@ test("weir listen sends what the webhook sends", async () => {
     "x-github-event": "gr%C3%BCn",
     "x-hub-signature-256": lastRequest(remote)[0]["x-hub-signature-256"]!,
   });
+}, 60_000);
+
+test("weir listen signs a publisher's event as a provider's only if the filter names the publisher", async () => {
+  const principal = "shop";
+  const { ingest } = createClients(fixture.weir.baseUrl, await fixture.weir.token({ sub: principal }));
+  await using wary = await startReceiver();
+  await using trusting = await startReceiver();
+  const listen = (filter: string, { url }: Receiver) => {
+    const flags = "--extra-signature github --extra-secret-env OLD".split(" ");
+    const running = startCommand(["listen", filter, "--forward-to", url, ...flags], { cwd: tmpdir(), env });
+    onTestFinished(async () => {
+      running.kill("SIGINT");
+      await running.ended;
+    });
+    return running;
+  };
+  const running = listen('type = "push"', wary);
+  listen(`type = "push" AND principal = "${principal}"`, trusting);
+  const listeners = async () =>
+    (await fixture.clients.subscriptions.listSubscriptions({ query: "listen-" })).subscriptions;
+  await expect.poll(listeners, { timeout: 30_000 }).toHaveLength(2);
+
+  for (const source of ["/sources/github", "/shop"])
+    await ingest.createEvent({ event: toMessage(sketch({ source, type: "push" })), waitFor: Stage.STORED });
+  const sourcesAt = ({ requests }: Receiver) =>
+    requests.map(({ body }) => (JSON.parse(String(body)) as { source: string }).source);
+  await expect.poll(() => sourcesAt(trusting)).toEqual(["/sources/github", "/shop"]);
+  await expect.poll(() => sourcesAt(wary)).toContain("/shop");
+  expect(sourcesAt(wary)).toEqual(["/shop"]);
+  running.kill("SIGINT");
+  expect((await running.ended).stdout).toContain("is not from that webhook source");
 }, 60_000);
 
 test.each([

@@ -1,7 +1,5 @@
 import { parseStoredFilter } from "../filter/parse.ts";
 import { conditionsOf, type Filter } from "../filter/tree.ts";
-import { type WebhookDestination } from "../subscriptions/subscription.ts";
-import { type OutgoingEvent } from "../subscriptions/template-fields.ts";
 import { isFromSource, SOURCE_PREFIX, sourceIdIn } from "./name.ts";
 
 /** Why an event is not sent if {@link createForgeryTest} finds it. */
@@ -15,9 +13,9 @@ export const FORGERY: string =
  * signature, or if it selects such a source and sends bare payloads, as it does for a handler that checks a token.
  */
 export function createForgeryTest(
-  { extraSignature, format }: WebhookDestination,
+  { extraSignature, format }: { readonly extraSignature?: unknown; readonly format: string },
   filter: string,
-): (event: OutgoingEvent) => boolean {
+): typeof isFromSource {
   if (extraSignature === undefined && !(format === "binary" && filter.includes(`/${SOURCE_PREFIX}`)))
     return () => false;
   return (outgoing) =>
