@@ -58,10 +58,19 @@ describe("the Events page", () => {
     expect(param(page, "filter")).toBe("severity = ERROR");
   });
 
-  test("shows the server's message in each panel that fails", async () => {
+  test("says what is wrong with a link's filter", async () => {
     const page = await openEvents({ filter: "severity >= warning" });
+    await page.getByText("Correct the search to see events").waitFor();
+    await page.getByText("Did you mean WARN?").first().waitFor();
+  });
+
+  test("shows the server's message in each panel that fails", async () => {
+    const page = await openEvents({ filter: "severity >= WARN" });
+    const json = { code: "failed_precondition", message: "The store is being moved." };
+    await page.route("**/weir.v1.SearchService/*", (route) => route.fulfill({ status: 400, json }));
+    await page.reload();
     for (const name of ["Results", "Volume", "Fields"]) {
-      expect(await panel(page, name).getByRole("alert").textContent()).toContain("Did you mean WARN?");
+      expect(await panel(page, name).getByRole("alert").textContent()).toContain(json.message);
     }
     await screenshot(page, "events-failing");
   });
