@@ -74,9 +74,10 @@ test("a receive_time filter finds all matches in time order, however skewed they
     fc.constantFrom("type = paid", "data.n > 1", "hay", "needle"),
   );
   const joined = fc.tuple(fc.constantFrom("AND", "AND", "AND NOT", "OR"), more);
-  const texts = fc
-    .tuple(bound("receive_time"), fc.array(joined, { maxLength: 2 }))
-    .map((parts) => parts.flat(2).join(" "));
+  const texts = fc.tuple(bound("receive_time"), fc.array(joined, { maxLength: 2 })).map(([first, rest]) => {
+    const isMixed = new Set(rest.map(([word]) => word === "OR")).size > 1;
+    return rest.reduce((left, right) => [isMixed ? `(${left})` : left, ...right].join(" "), first);
+  });
   const examined = EVENTS.map((each) => examine(each));
   const orders = fc.constantFrom<EventOrder[]>("time", "time desc");
   await fc.assert(
