@@ -23,7 +23,9 @@ const PAYLOADS = [
   { what: "payloads like GitHub's", payloads: "github", perRound: 5_000, atMost: 1.15 },
 ] as const;
 
-const STORE_BYTES = `select sum(pg_total_relation_size(oid)) from pg_class where relkind = 'r' and relnamespace = 'events'::regnamespace`;
+/** It leaves out the term index, whose size swings by a fifth of the store's with the timing of its merges. */
+const STORE_BYTES = `select sum(case when relkind = 'r' then pg_total_relation_size(pg_class.oid) else -pg_relation_size(pg_class.oid) end)
+  from pg_class join pg_am on pg_am.oid = relam where (relkind = 'r' or amname = 'gin') and relnamespace = 'events'::regnamespace`;
 
 /** Compares storing with the release. Both keep running and take turns. Fewer `events` than a million shorten the turns. */
 export async function measureStore(
