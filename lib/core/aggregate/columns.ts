@@ -94,9 +94,7 @@ function addUnits(batch: Batch, field: number, column: ValueColumn): void {
   const units = column.units!;
   // Larger numbers are added one by one, so that no subtotal can lose a digit.
   const limit = MAX_UNITS / rows.length;
-  if (!addSmall(batch, units, limit))
-    for (let at = 0; at < rows.length; at += 1)
-      if (Math.abs(units[rows[at]!]!) >= limit) addValue(batch, field, column, at);
+  const areAllSmall = addSmall(batch, units, limit);
   visitGroups(batch, (group, index) => {
     if (COUNTS[index] === 0) return;
     const subtotal = { count: COUNTS[index]!, sum: SUMS[index]!, min: MINS[index]!, max: MAXES[index]! };
@@ -105,6 +103,9 @@ function addUnits(batch: Batch, field: number, column: ValueColumn): void {
     MAXES[index] = -Infinity;
     group.numbers[field]!.addScaled(subtotal, column.places!);
   });
+  if (areAllSmall) return;
+  for (let at = 0; at < rows.length; at += 1)
+    if (Math.abs(units[rows[at]!]!) >= limit) addValue(batch, field, column, at);
 }
 
 /** Adds the numbers below a limit to the subtotals, and marks the rows without a value. Returns whether those were all. */
