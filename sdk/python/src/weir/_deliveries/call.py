@@ -217,8 +217,10 @@ class Call:
             return CallResult(dict.fromkeys(self.deliveries, error), "rolled_back")
         failed = dict[Task, BaseException]()
         for task, failure in self.failed.items():
-            # After one statement has failed, PostgreSQL refuses those of the later events too.
-            is_echo = self.transaction and len(self.tasks) > 1 and follows_failure(failure)
+            # After one statement has failed, PostgreSQL refuses those of the later events too. So does the gate, if an
+            # ORM or the handler has rolled back.
+            gate = self.transaction.gate if self.transaction and len(self.tasks) > 1 else None
+            is_echo = gate and (follows_failure(failure) or failure is gate.rollback_error)
             if not (is_echo or postpones_whole_batch(failure)):
                 failed[task] = failure
             elif not postpones_whole_batch(error):
