@@ -68,7 +68,7 @@ const PLAIN_FORMAT = /^(type|check|checks|format|abort|error)$/;
 /** The members of a definition that hold the schemas which zod converts by themselves. */
 const CONVERTED = /^(checks|innerType|shape|catchall|element|items|rest|options|left|right|valueType)$/;
 /** The source text of the `when` that zod itself gives to each limit of a length. */
-const BUILT_IN_WHEN = /nullish\(val\) && val\.length !== undefined/;
+const BUILT_IN_WHEN = /nullish\(val\) && (val\.length !== undefined|typeof val\.length === "number")/;
 
 /** The JSON that carries a value for `z.coerce`. */
 const COERCED: Readonly<Record<string, Json>> = {
@@ -92,6 +92,7 @@ export function convertZod(convert: Convert, omissions: Omissions): Json {
     const { def } = zodSchema["_zod"];
     const checks = checksOf(zodSchema);
     for (const { pattern } of checks) omitIfFlagged(omissions, pattern);
+    keepLastFormat(jsonSchema, checks);
     const rules = [...checks.flatMap((each) => rulesOfCheck(each, def)), ...rulesOfType(def)];
     const all = [...rules, ...droppedRulesOf(def, checks)];
     for (const rule of all) omissions.rules.add(rule);
@@ -116,6 +117,13 @@ export function convertZod(convert: Convert, omissions: Omissions): Json {
   const root = convert({ unrepresentable, override });
   if (HASH in unplaced) addToHash(root, unplaced, open);
   return root;
+}
+
+/** Since 4.7, zod leaves these out of `format`. Without this, upgrading zod would look like a change of the schema. */
+function keepLastFormat(json: Json, checks: readonly Definition[]): void {
+  const { format = "" } = checks.findLast(({ check }) => check === "string_format") ?? {};
+  if (format === "regex") delete json["format"];
+  else if (/^(starts_with|ends_with|includes|lowercase|uppercase)$/.test(format)) json["format"] = format;
 }
 
 function unrepresentable({ zodSchema, path, message }: Visit): Json {
