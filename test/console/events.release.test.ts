@@ -61,7 +61,7 @@ describe("the Events page", () => {
   test("says what is wrong with a link's filter", async () => {
     const page = await openEvents({ filter: "severity >= warning" });
     await page.getByText("Correct the search to see events").waitFor();
-    await page.getByText("Did you mean WARN?").first().waitFor();
+    expect(await page.getByRole("main").textContent()).toContain("Did you mean WARN?");
   });
 
   test("shows the server's message in each panel that fails", async () => {
