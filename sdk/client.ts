@@ -201,7 +201,8 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
     ingest,
     search,
     publisher: (publisherOptions) => publisher(publisherOptions),
-    async publish(event, publishOptions) {
+    async publish(event, publishOptions = {}) {
+      checkKeys(publishOptions, ["signal"]);
       sharedPublisher ??= publisher({ lingerMs: 0, timeoutMs: PUBLISH_TIMEOUT_MS }, true);
       // Only calls from one run of synchronous code are sure to belong to one request.
       if (isWorkerd()) queueMicrotask(() => (sharedPublisher = undefined));

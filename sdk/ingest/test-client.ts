@@ -88,7 +88,8 @@ export function createTestClient(options: TestClientOptions & SchemaOptions = {}
     ...client,
     published,
     publisher: (publisherOptions) => createImmediatePublisher(accept, publisherOptions, options),
-    async publish(event, publishOptions) {
+    async publish(event, publishOptions = {}) {
+      checkKeys(publishOptions, ["signal"]);
       return await createImmediatePublisher(accept).publish(
         fromPublishedEvent(event, options),
         publishOptions,
