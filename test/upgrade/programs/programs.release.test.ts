@@ -2,6 +2,7 @@
 import { afterAll, describe, test, vi } from "vitest";
 
 import { INTENDED_BREAKS } from "../../../dev/intended-breaks.ts";
+import { VERSION } from "../../../sdk/version.ts";
 import { INSTALL_MS } from "../../support/install-limit.ts";
 import { checkOutReleased, LATEST_RELEASE, RELEASES } from "../../support/programs/released.ts";
 import { hasHistory } from "../../support/repository.ts";
@@ -29,6 +30,12 @@ const released = hasHistory() ? await checkOutReleased(RELEASES[LATEST_RELEASE])
 afterAll(() => released?.[Symbol.dispose]());
 if (released) {
   replaceProduct(released.root);
+  // The tutorials install the package by its file's name, which has this checkout's version.
+  applyEdit(released.root, {
+    file: "docs/getting-started/first-event.md",
+    from: `weir-platform-${LATEST_RELEASE}.tgz`,
+    to: `weir-platform-${VERSION}.tgz`,
+  });
   for (const edit of INTENDED_BREAKS.flatMap(({ edits = [] }) => edits)) applyEdit(released.root, edit);
 }
 
