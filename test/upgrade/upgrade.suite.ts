@@ -23,13 +23,14 @@ import { backlog, causes, deadLetters, events, idempotencyKeys, resumeFile } fro
 import { type After, type Kind } from "./stored/kind.ts";
 import { accounting, alerts } from "./stored/operations.ts";
 import { ages, delays, expectations, order, pulls, recoveries, runningRecovery } from "./stored/pulls.ts";
+import { rowGroups } from "./stored/row-groups.ts";
 import { credentials, disabledWebhook, extraSignature, queues, webhooks } from "./stored/webhooks.ts";
 
 // A release stores every kind of data that it has. After the upgrade, this checkout's SDK reads that data and uses it.
 
 /** Written at the same time, while the release's workers run. */
 const FINISHED: readonly Kind[] = [
-  [events, idempotencyKeys, causes, deadLetters, erasures],
+  [events, rowGroups, idempotencyKeys, causes, deadLetters, erasures],
   [pulls, order, ages, delays, expectations, recoveries],
   [webhooks, disabledWebhook, credentials, extraSignature, queues],
   [publishers, revokedKey, eventTypes, tenants, specialTenant, viewers, sources, accounting],

@@ -1,0 +1,61 @@
+import { expect } from "vitest";
+
+import { Stage } from "#gen/weir/v1/event_pb.ts";
+import { Summary } from "#gen/weir/v1/search_pb.ts";
+
+import { sql } from "../../support/server/poison.ts";
+import { type Api, event, idsOf, type Sdk, store } from "./api.ts";
+import { eventually, type Kind } from "./kind.ts";
+
+/** Enough that every release builds a row group. */
+const COUNT = 2_200;
+const BATCH_SIZE = 200;
+const OWN = 'source = "/grouped"';
+
+const order = (at: number) => ({
+  subject: `order-${at}-of-ann`,
+  extensions: { tags: at % 2 === 0 ? "even" : "odd" },
+  data: { currency: at % 4 === 0 ? "EUR" : "USD", amount: 0.25 },
+});
+
+async function sumsOf(api: Sdk): Promise<unknown> {
+  const { groups } = await api.stats({ filter: OWN, by: ["data.currency"], sum: "data.amount" });
+  return groups.map(({ key, count, sum }) => [...key, count, sum]);
+}
+
+async function summariesOf({ search }: Api): Promise<unknown> {
+  const summaries = [Summary.TOTAL, Summary.FACETS];
+  const { total, facets } = await search.searchEvents({ filter: `${OWN} tags:even`, summaries });
+  return [total!.count, facets.find(({ field }) => field === "tags")!.values];
+}
+
+export const rowGroups: Kind = {
+  name: "row groups, in searches and sums",
+  since: "0.1.0",
+  async write({ api: old, installation }) {
+    // Older than the other kinds' events, which stay on the first page of a search.
+    const start = Date.now() - 600_000;
+    for (let from = 0; from < COUNT; from += BATCH_SIZE) {
+      const events = Array.from({ length: BATCH_SIZE }, (_, index) => from + index).map((at) =>
+        event("grouped", `grouped-${at}`, { ...order(at), time: new Date(start + at) }),
+      );
+      await old.ingest.batchCreateEvents({ events, waitFor: Stage.STORED }, { timeoutMs: 60_000 });
+    }
+    await eventually(() => sql(installation, "select from events.row_group limit 1")).toHaveLength(1);
+    return async ({ api }) => {
+      await store(api, "grouped", "after", order(COUNT));
+      const expected = [
+        ["USD", 1_650, "412.5"],
+        ["EUR", 551, "137.75"],
+      ];
+      expect(await sumsOf(api)).toEqual(expected);
+      // Workers add payload columns to the groups of releases up to 0.12.0.
+      await eventually(() =>
+        sql(installation, "select from events.row_group where payload_ends is null"),
+      ).toEqual([]);
+      expect(await sumsOf(api)).toEqual(expected);
+      expect(await idsOf(api, 'subject = "*-17-of-*"')).toEqual(["grouped-17"]);
+    };
+  },
+  read: summariesOf,
+};
