@@ -171,6 +171,8 @@ def test_on_commit_runs_once_after_the_commit(
         Invoice.objects.using(alias).create(id="a")
         transaction.on_commit(lambda: 1 / 0, alias, robust=True)
         transaction.on_commit(lambda: seen.append(Invoice.objects.using(alias).count()), alias)
+        # With AUTOCOMMIT off, that query has begun a transaction, which the application must end.
+        transaction.on_commit(lambda: transaction.commit(alias), alias)
         with suppress(LookupError), transaction.atomic(alias):
             transaction.on_commit(lambda: seen.append(-1), alias)
             raise LookupError
@@ -182,6 +184,7 @@ def test_on_commit_runs_once_after_the_commit(
     assert (consume_once(client, name, inbox, handle), seen) == ("LookupError()", [])
     assert (consume_once(client, name, inbox, handle), seen, attempts(client, name)) == ("", [1], [2])
     assert "ZeroDivisionError" in caplog.text
+    assert invoices() == ["a"]
 
 
 def assert_failed_after_commit(client: weir.Client, name: str) -> None:
