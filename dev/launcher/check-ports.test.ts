@@ -33,6 +33,7 @@ it("names the setting of a port that is taken", async () => {
   await expect(requireFree("127.0.0.1", [["WEIR_METRICS_PORT", port]])).rejects.toThrow(
     `Port ${port} of 127.0.0.1 is not available (EADDRINUSE): set WEIR_METRICS_PORT to another port.`,
   );
+  await expect(requireFree("127.0.0.1", [["WEIR_PORT", port]])).rejects.toThrow("new address in WEIR_URL");
   other.close();
 });
 

@@ -22,10 +22,12 @@ export async function requireFree(host: string, ports: readonly NamedPort[]): Pr
     settings.set(port, setting);
     const why = await listenError(port, host);
     if (why === undefined) continue;
+    // Clients that kept the default address would send their tokens to whatever has the port.
+    const clients = setting === "WEIR_PORT" ? " Then give clients the new address in WEIR_URL." : "";
     throw new Error(
       BAD_HOST.test(why)
         ? `Cannot listen on ${host} (${why}): set WEIR_HOST to an address of this machine.`
-        : `Port ${port} of ${host} is not available (${why}): set ${setting} to another port.`,
+        : `Port ${port} of ${host} is not available (${why}): set ${setting} to another port.${clients}`,
     );
   }
 }

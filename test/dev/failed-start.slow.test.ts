@@ -29,7 +29,7 @@ describe("a failed start", () => {
     await once(other, "listening");
     const address = other.address() as { port: number };
     expect(await failedStart({ WEIR_PORT: String(address.port) })).toBe(
-      `Port ${address.port} of 127.0.0.1 is not available (EADDRINUSE): set WEIR_PORT to another port.`,
+      `Port ${address.port} of 127.0.0.1 is not available (EADDRINUSE): set WEIR_PORT to another port. Then give clients the new address in WEIR_URL.`,
     );
     other.close();
   });
