@@ -85,7 +85,9 @@ export async function createLogger(options: LogOptions): Promise<Logger> {
         log.warn("Log lines were dropped, because standard output did not accept them", { count }),
       );
   const pretty = options.format === "pretty" || (options.format === "auto" && terminal);
-  const format = pretty ? await prettyFormatter(terminal) : (line: string): string => line;
+  const format = pretty
+    ? await prettyFormatter(terminal && process.stdout.hasColors())
+    : (line: string): string => line;
   const logger = pino(
     {
       level: options.level,
