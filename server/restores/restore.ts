@@ -179,7 +179,7 @@ function describeList(hold: Hold, erased: readonly ErasedItem[] | undefined): st
   const again = `run ${command("restore --erased FILE")} with the latest output of \`weir erasures export\``;
   if (!hold.hasErasedList) return `${NO_LIST} Unless nothing was erased since, ${again}.`;
   if (hold.erasure === null)
-    return `The list of erased events is empty. If anything was ever erased, ${again}.`;
+    return `The list of erased events is empty, which is right if nothing was ever erased. Otherwise, ${again}.`;
   const name = formatErasureName(hold.erasure);
   if (erased === undefined || erased.length === 0)
     return `The list of erased events was queued before, as ${name}. If the database was restored since, ${again}.`;

@@ -447,7 +447,7 @@ it("says what a delivery waits for, and makes a subscription's retries due with 
 
   const page = await suite.open(`subscriptions?name=${subscription}`);
   await button(page, "Retry now").click();
-  await expectText(page, "Waiting retries made due: 1.");
+  await expectText(page, "Retries brought forward: 1.");
   expect(await pull()).toMatchObject([{ name }]);
   await expectText(rows(page, "Deliveries").filter({ hasText: "In flight" }), /^key$/);
   expect(await page.getByLabel("Find a webhook-id").count()).toBe(0);

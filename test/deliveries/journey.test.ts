@@ -443,7 +443,7 @@ describe("retry-now", () => {
     const waiting = lease(queue, 20_000);
     const [advice] = commandsIn(await weir(recover));
     expect(await weir(`${recover} --yes`)).toContain(advice);
-    expect(await weir(advice!)).toBe("Waiting retries made due: 4.\n");
+    expect(await weir(advice!)).toBe("Retries brought forward: 4.\n");
     expect((await waiting).ackIds).toHaveLength(4);
     expect(await weir(advice!)).toMatch(/^No retry had to be brought forward\./);
   });

@@ -138,7 +138,7 @@ export function testSummaries(fixtureOf: () => DeliveryFixture): void {
 
       receiver.respond = () => 200;
       expect((await weir(`subscriptions retry-now ${hook.name} --error ${key}`)).stdout).toContain(
-        "made due: 1.",
+        "brought forward: 1.",
       );
       await hook.until("500", "DELIVERED");
       expect((await hook.delivery("502")).state).toBe(DeliveryState.RETRYING);

@@ -35,7 +35,7 @@ export const CANCELLATION_INCOMPLETE =
 export const UNDO_SKIPS =
   "An undo skips events that the subscription's filter no longer matches. To get those back, widen that filter first.";
 
-/** Says how many retries were made due, whether more are left, and why they are not sent yet. */
+/** Says how many retries were brought forward, whether more are left, and why they are not sent yet. */
 export function describeRetried({
   count,
   truncated,
@@ -44,7 +44,7 @@ export function describeRetried({
   return [
     count === 0
       ? "No retry had to be brought forward. Any retry that was already due is still in the queue."
-      : `Waiting retries made due: ${count.toLocaleString("en-US")}.`,
+      : `Retries brought forward: ${count.toLocaleString("en-US")}.`,
     truncated && "That is the limit for one call. Repeat it for the rest.",
     waitingFor,
   ]

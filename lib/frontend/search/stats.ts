@@ -107,7 +107,7 @@ export function describeGaps(stats: Stats, query: StatsQuery): string[] {
 export function describeAbsentFields({ groups }: Stats, by: readonly string[]): string[] {
   return by
     .filter((_, index) => groups.length > 0 && groups.every(({ key }) => key[index] === null))
-    .map((name) => `No matching event has a value in ${name}. Check its spelling.`);
+    .map((name) => `No matching event has a value in ${name}. If you expected one, check the name.`);
 }
 
 /** Whether a filter is only the unquoted name of a field or a period, which it would search for as text. */
