@@ -458,7 +458,7 @@ describe("retry-now", () => {
 
     await weir(`subscriptions pause ${hook.name}`);
     expect(await weir(`subscriptions retry-now ${hook.name}`)).toMatch(
-      /due: 1\. .* paused, so nothing is sent/,
+      /brought forward: 1\. .* paused, so nothing is sent/,
     );
     expect(await weir(`subscriptions get ${hook.name}`)).toMatch(/^State +paused/m);
   });
