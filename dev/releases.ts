@@ -13,4 +13,5 @@ export const RELEASES = {
   "0.10.0": "ea8aa2f7",
   "0.11.0": "d60b944d",
   "0.12.0": "64aac6df",
+  "0.13.0": "6794e336",
 } as const;
