@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 
 import { createRouterTransport } from "@connectrpc/connect";
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 
 import { createWeirClient, IngestService } from "../../sdk/node.ts";
 import { numbers } from "../../sdk/testing/publisher.ts";
@@ -9,6 +9,12 @@ import { numbers } from "../../sdk/testing/publisher.ts";
 // The clock stands still, and the event loop turns as usual.
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] }));
 afterEach(() => void vi.useRealTimers());
+
+/** Keeps the SDK's backup timer, which runs on real time, from sending a batch when a busy machine delays the test. */
+function stopBackupTimer(): void {
+  const spy = vi.spyOn(AbortSignal, "timeout").mockImplementation(() => new AbortController().signal);
+  onTestFinished(() => spy.mockRestore());
+}
 
 const eventOf = (id: number) => ({ source: "/s", type: "t", subject: String(id) });
 
@@ -26,6 +32,7 @@ function setUp(answered?: Promise<void>) {
 }
 
 test("publish sends at the end of the event loop's turn, or after 1 ms while a call is running", async () => {
+  stopBackupTimer();
   const { weir, sizes } = setUp(new Promise(() => {}));
   for (const ids of [[1, 2, 3], [4], [5]]) {
     for (const id of ids) void weir.publish(eventOf(id));
@@ -38,6 +45,7 @@ test("publish sends at the end of the event loop's turn, or after 1 ms while a c
 });
 
 test("a quiet publisher sends at once, and its next batch waits until 5 ms later", async () => {
+  stopBackupTimer();
   const { weir, sizes } = setUp();
   await using publisher = weir.publisher();
   for (const id of numbers(4)) {
@@ -52,6 +60,7 @@ test("a quiet publisher sends at once, and its next batch waits until 5 ms later
 });
 
 test("a quiet publisher with lingerMs waits", async () => {
+  stopBackupTimer();
   const { weir, sizes } = setUp();
   await using publisher = weir.publisher({ lingerMs: 1_000 });
   void publisher.publish(eventOf(1));
