@@ -61,7 +61,7 @@ describe.runIf(hasHistory())("an outbox that an earlier release installed", () =
       const topic = await broker.topic(PARTITIONS);
       await relay(shop, topic, "1", "previous");
       await relay(shop, topic, "2", "current");
-      expect(await diagnose(shop)).toBe("note");
+      expect(await diagnose(shop)).toBe(old.OUTBOX_INSTALL_SQL === OUTBOX_INSTALL_SQL ? "ok" : "note");
       await shop.owner.query(OUTBOX_INSTALL_SQL);
       expect(await diagnose(shop)).toBe("ok");
       await relay(shop, topic, "3", "current");
