@@ -31,7 +31,11 @@ const BACKEND = [
 /** The layers by folder. */
 export const LAYERS: Readonly<Record<string, Layer>> = {
   // The SDK ships it, so a package must be small and pure, work in browsers and as CommonJS, and be in sdk/package.json.
-  "lib/core": { layers: [], packages: ["@bufbuild/protobuf/wire"], packagesIn: { testing: [PROTOBUF] } },
+  "lib/core": {
+    layers: [],
+    packages: ["@bufbuild/protobuf/wire", "sha256-uint8array"],
+    packagesIn: { testing: [PROTOBUF] },
+  },
   "lib/runtime": { layers: ["#core/**"], packages: [NODE, "@opentelemetry/*", "pino", "pino-pretty", "zod"] },
   "lib/postgres-client": { layers: ["#core/**"], packages: [NODE, "pg"] },
   "lib/postgres": {
@@ -86,7 +90,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   // It and the CLI have a package.json of their own, so the aliases do not work in them.
   sdk: {
     layers: ["lib/core/**"],
-    packages: [PROTOBUF, "@connectrpc/{connect,connect-web}", "@opentelemetry/api"],
+    packages: [PROTOBUF, "@connectrpc/{connect,connect-web}", "@opentelemetry/api", "sha256-uint8array"],
   },
   "lib/frontend": { layers: ["#core/**", "#sdk/**", "#gen/**"], packages: [PROTOBUF, "@connectrpc/connect"] },
   // The CLI calls Weir only through the SDK. It connects to PostgreSQL only for outboxes.

@@ -1,4 +1,4 @@
-import { sha256 } from "./encoding/sha256.ts";
+import { createHash } from "sha256-uint8array";
 import { encoder } from "./encoding/utf8.ts";
 import { type CloudEvent } from "./event.ts";
 
@@ -22,7 +22,8 @@ export function idempotencyKeyOf({ extensions }: Pick<CloudEvent, "extensions">)
  */
 export function deriveKey(type: string, subject: string | undefined, id: string): string {
   // No valid attribute has a line break.
-  return `weir-${sha256(encoder.encode(`${type}\n${subject ?? ""}\n${id}`)).slice(0, 32)}`;
+  const bytes = encoder.encode(`${type}\n${subject ?? ""}\n${id}`);
+  return `weir-${createHash("sha256").update(bytes).digest("hex").slice(0, 32)}`;
 }
 
 /** The form that is reserved for the results of {@link deriveKey}. */

@@ -144,6 +144,7 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
     "cli",
     "dev",
   ],
+  "sha256-uint8array": ["core", "sdk"],
   jose: ["server", "dev"],
   cors: ["server"],
   ajv: ["json-schema"],

@@ -1,4 +1,4 @@
-import { sha256 } from "../encoding/sha256.ts";
+import { createHash } from "sha256-uint8array";
 import { encoder } from "../encoding/utf8.ts";
 import { type EventIdentity } from "../event-name.ts";
 
@@ -14,5 +14,6 @@ export const CORRELATION_ID = "correlationid";
  * later event. Stored events have it and the Python package repeats it, so it must not change.
  */
 export function newCorrelationId({ source, id }: EventIdentity): string {
-  return sha256(encoder.encode(`${source} ${id}`)).slice(0, 32);
+  const bytes = encoder.encode(`${source} ${id}`);
+  return createHash("sha256").update(bytes).digest("hex").slice(0, 32);
 }

@@ -1,4 +1,4 @@
-import { sha256 } from "../../../lib/core/encoding/sha256.ts";
+import { createHash } from "sha256-uint8array";
 import { encodeUtf8 } from "../../../lib/core/encoding/utf8.ts";
 import { hasSqlState } from "../../deliveries/describe-error.ts";
 import { type PgTransaction, queryText, type Statement } from "../../outbox-transaction.ts";
@@ -114,6 +114,9 @@ function beginAndRun(
 
 /** The name depends on the text, because several versions of the SDK can share a pool. */
 function nameOf(text: string): string {
-  if (!namesByText.has(text)) namesByText.set(text, `weir.inbox.${sha256(encodeUtf8(text)).slice(0, 16)}`);
+  if (!namesByText.has(text)) {
+    const hash = createHash("sha256").update(encodeUtf8(text)).digest("hex");
+    namesByText.set(text, `weir.inbox.${hash.slice(0, 16)}`);
+  }
   return namesByText.get(text)!;
 }
