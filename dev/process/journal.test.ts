@@ -91,8 +91,8 @@ it("waits for a running reaper, then stops what is left", async () => {
   expect(ends).toEqual([]);
   reaper.child.kill("SIGTERM");
   expect(await stopped).toEqual(["server"]);
-  // The exit event may arrive after stopLeftovers returns.
-  await expect.poll(() => ends).toEqual(["reaper", "server"]);
+  // The exit events may arrive after stopLeftovers returns, and in either order.
+  await expect.poll(() => ends.toSorted()).toEqual(["reaper", "server"]);
 });
 
 it("does nothing if the journal is missing or truncated", async () => {
