@@ -85,7 +85,10 @@ function lazily<T>(compute: () => T): () => T {
 // strings included. It rarely matches, which avoids a second parse.
 const MAY_BE_INEXACT = /\d[\d.]{15}|\d[eE][+-]?\d{3}/;
 
-/** Returns a payload's values, with a Decimal for each number that a double might not represent exactly. */
+/**
+ * Returns the values of a JSON text, with a Decimal for each number that a double might not represent exactly. The numbers
+ * may exceed a payload's limits: a payload column stores `1e400` as `0.1e401`.
+ */
 export function exactRoot({ json, root }: Pick<StructuredPayload, "json" | "root">): JsonNode {
   if (!MAY_BE_INEXACT.test(json)) return root as JsonNode;
   // The SDK runs on Node.js 20, whose JSON.parse does not give a reviver the digits. So such a number is passed as a

@@ -21,6 +21,8 @@ export function replaceUnstorable(json: string): string {
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const MINUS = 0x2d;
+const PLUS = 0x2b;
+const POINT = 0x2e;
 
 /** Whether valid JSON is within {@link MAX_JSON_DEPTH}, {@link MAX_NUMBER_LENGTH} and {@link MAX_EXPONENT}. */
 export function isWithinLimits(json: string): boolean {
@@ -33,8 +35,9 @@ export function isWithinLimits(json: string): boolean {
       if (depth > MAX_JSON_DEPTH) return false;
     } else if (unit === 0x7d || unit === 0x5d) depth -= 1;
     else if (unit === MINUS || isDigit(unit)) {
-      at = numberEnd(json, at);
-      if (at < 0) return false;
+      const last = numberEnd(json, at);
+      if (!isAllowedNumber(json, at, last)) return false;
+      at = last;
     }
   }
   return true;
@@ -51,18 +54,29 @@ export function stringEnd(json: string, start: number): number {
   return at;
 }
 
-/** The index of the last character of the number at `start`; -1 if it is not allowed. */
+/** The index of the last character of the number at `start`. */
 export function numberEnd(json: string, start: number): number {
-  let exponent = -1;
   let at = start + 1;
-  for (; at < json.length; at += 1) {
-    const unit = json.charCodeAt(at);
-    if (isDigit(unit)) {
-      if (exponent >= 0) exponent = exponent * 10 + unit - 0x30;
-    } else if ((unit | 0x20) === 0x65) exponent = 0;
-    else if (unit !== 0x2e && unit !== MINUS && unit !== 0x2b) break;
-  }
-  return exponent > MAX_EXPONENT || at - start > MAX_NUMBER_LENGTH ? -1 : at - 1;
+  while (at < json.length && isInNumber(json.charCodeAt(at))) at += 1;
+  return at - 1;
+}
+
+/** Whether the number from `first` to `last` is within {@link MAX_NUMBER_LENGTH} and {@link MAX_EXPONENT}. */
+function isAllowedNumber(json: string, first: number, last: number): boolean {
+  if (last - first + 1 > MAX_NUMBER_LENGTH) return false;
+  for (let at = first; at < last; at += 1)
+    if (isExponentMark(json.charCodeAt(at)))
+      return Math.abs(Number(json.slice(at + 1, last + 1))) <= MAX_EXPONENT;
+  return true;
+}
+
+function isInNumber(unit: number): boolean {
+  return isDigit(unit) || unit === POINT || unit === MINUS || unit === PLUS || isExponentMark(unit);
+}
+
+/** Whether it is "e" or "E". */
+function isExponentMark(unit: number): boolean {
+  return (unit | 0x20) === 0x65;
 }
 
 function isDigit(unit: number): boolean {

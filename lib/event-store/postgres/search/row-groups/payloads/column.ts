@@ -144,10 +144,13 @@ function parse(bytes: Buffer, events: number): Parsed {
 function parseRows(bytes: Buffer, count: number): RowIndexes {
   if (bytes.length === 2 * count) return toUint16s(bytes);
   const rows = new Uint16Array(count);
-  for (let row = 0, at = 0; at < count; row += 1) {
-    rows[at] = row;
-    at += (bytes[row >> 3]! >> (row & 7)) & 1;
+  let found = 0;
+  for (let row = 0; row < 8 * bytes.length && found < count; row += 1) {
+    rows[found] = row;
+    found += (bytes[row >> 3]! >> (row & 7)) & 1;
   }
+  if (found < count)
+    throw new Error("A payload column is damaged: its bitmap has fewer rows than its header says.");
   return rows;
 }
 
