@@ -24,12 +24,12 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
       command
         .description(
           "Start PostgreSQL, Kafka, the server and the workers for development, and print a token and the console's URL. " +
-            `Data is kept in .weir, or in $WEIR_DEV_DATA_DIR. Kafka needs Java 17 with Maven, or Docker; without either, the event log is in PostgreSQL. ${STOPPING}`,
+            `Data is kept in .weir, or in $WEIR_DEV_DATA_DIR. Kafka needs Java 25 with Maven, or Docker; without either, the event log is in PostgreSQL. ${STOPPING}`,
         )
         .option("--demo", "also generate sample events, subscriptions, a webhook source and dead letters")
         .option("--no-kafka", "keep the event log in PostgreSQL, even if Kafka could run")
         .option("--move-log", "first move the event log from PostgreSQL to Kafka")
-        .option("--opensearch", "keep events in a local OpenSearch node, which needs Java 21")
+        .option("--opensearch", "keep events in a local OpenSearch node, which needs Java 25")
         .option(
           "--move",
           "with --opensearch, first move the events that PostgreSQL has, and delete them there",

@@ -12,7 +12,7 @@ const nothing: Machine = {
   hasJars: () => false,
   installCommand: () => "brew install maven",
 };
-const withJava: Machine = { ...nothing, java: () => 17, hasMaven: () => true };
+const withJava: Machine = { ...nothing, java: () => 25, hasMaven: () => true };
 const withDocker: Machine = { ...nothing, hasDocker: () => true };
 const withBoth: Machine = { ...withJava, hasDocker: () => true };
 
@@ -26,25 +26,25 @@ afterEach(() => rmSync(dataFolder, { recursive: true }));
 
 describe("the Kafka runtime", () => {
   it.each<[string, Partial<Machine>]>([
-    ["with Maven", { java: () => 17, hasMaven: () => true }],
-    ["with cached jars", { java: () => 21, hasJars: () => true }],
-    ["even if Docker is available", { java: () => 17, hasMaven: () => true, hasDocker: () => true }],
+    ["with Maven", { java: () => 25, hasMaven: () => true }],
+    ["with cached jars", { java: () => 26, hasJars: () => true }],
+    ["even if Docker is available", { java: () => 25, hasMaven: () => true, hasDocker: () => true }],
   ])("is Java %s", (_, machine) => {
     expect(chooseKafkaRuntime({ ...nothing, ...machine }, dataFolder)).toBe("java");
   });
 
   it.each<[string, Partial<Machine>]>([
     ["Java is missing", {}],
-    ["Java is too old", { java: () => 11, hasMaven: () => true, hasJars: () => true }],
-    ["there is no Maven and there are no jars", { java: () => 17 }],
+    ["Java is too old", { java: () => 24, hasMaven: () => true, hasJars: () => true }],
+    ["there is no Maven and there are no jars", { java: () => 25 }],
   ])("is Docker if %s", (_, machine) => {
     expect(chooseKafkaRuntime({ ...nothing, ...machine, hasDocker: () => true }, dataFolder)).toBe("docker");
   });
 
   it.each<[string, Partial<Machine>, string]>([
     ["nothing", {}, "Java is not installed,"],
-    ["an old Java", { java: () => 11, hasMaven: () => true }, "Java 11 is too old,"],
-    ["no Maven", { java: () => 17 }, "Java 17 is installed but Maven (mvn) is not,"],
+    ["an old Java", { java: () => 24, hasMaven: () => true }, "Java 24 is too old,"],
+    ["no Maven", { java: () => 25 }, "Java 25 is installed but Maven (mvn) is not,"],
   ])(
     "is an error that ends with the command to install Java if there is %s and no Docker",
     (_, machine, found) => {
@@ -72,7 +72,7 @@ describe("existing data", () => {
   });
 
   it.each<[string, string, Machine, string]>([
-    ["Java", JAVA_DATA, withDocker, "Java is not installed: install Java 17 with Maven"],
+    ["Java", JAVA_DATA, withDocker, "Java is not installed: install Java 25 with Maven"],
     ["Docker", DOCKER_DATA, withJava, "Docker is not responding: start it"],
   ])("from %s causes an error if that runtime is gone", (_, file, machine, what) => {
     createData(file);

@@ -2,10 +2,8 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 
-import { javaAdvice, javaInstallCommand } from "./install-java.ts";
+import { javaAdvice, javaInstallCommand, OLDEST_JAVA } from "./install-java.ts";
 import { kafkaJarsFolder } from "./jars.ts";
-
-const OLDEST_JAVA = 17;
 
 /** How the broker runs: from jars on the local Java, or from the Docker image. */
 export type KafkaRuntime = "java" | "docker";
@@ -24,7 +22,7 @@ export interface Machine {
 
 /**
  * Chooses how to run Kafka. Existing data keeps its runtime, because each runtime has its own data folder. Otherwise it
- * is Java 17 or later with cached jars or Maven, and failing that, Docker.
+ * is a Java that is new enough, with cached jars or Maven, and failing that, Docker.
  *
  * @throws Error that says what is missing and what to do.
  */

@@ -1,16 +1,14 @@
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
-/** What installs Java 17 or later and Maven, by package manager. */
+/** The oldest Java on which Weir runs Kafka and OpenSearch. */
+export const OLDEST_JAVA = 25;
+
+/** What installs Java and Maven, by package manager. */
 const STEPS: readonly (readonly [manager: string, ...steps: string[]])[] = [
-  // The default Java is 11 on Debian 11 and Ubuntu 22.04, and Debian 13 has no Java 17.
-  [
-    "apt-get",
-    "update",
-    "satisfy -y 'openjdk-21-jre-headless | openjdk-17-jre-headless | default-jre-headless, maven'",
-  ],
-  ["dnf", "install -y java-21-openjdk-headless maven"],
-  ["zypper", "install -y java-21-openjdk-headless maven"],
+  ["apt-get", "update", `install -y openjdk-${OLDEST_JAVA}-jre-headless maven`],
+  ["dnf", `install -y java-${OLDEST_JAVA}-openjdk-headless maven`],
+  ["zypper", `install -y java-${OLDEST_JAVA}-openjdk-headless maven`],
   ["pacman", "-S --needed jdk-openjdk maven"],
 ];
 
@@ -30,8 +28,9 @@ export function javaInstallCommand(
 /** Says how to install Java and Maven. A command is alone on the last line, so that it can be pasted. */
 export function javaAdvice(command: string | undefined): string {
   return command === undefined
-    ? "Get Java from https://adoptium.net and Maven from https://maven.apache.org."
-    : `To install Java and Maven, run:\n\n${command}`;
+    ? `Get Java ${OLDEST_JAVA} from https://adoptium.net and Maven from https://maven.apache.org.`
+    : `If your system has no package of Java ${OLDEST_JAVA}, as on Debian 12, get it from https://adoptium.net or conda-forge. ` +
+        `Otherwise, to install Java and Maven, run:\n\n${command}`;
 }
 
 function isOnPath(program: string): boolean {

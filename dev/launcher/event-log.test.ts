@@ -13,7 +13,7 @@ const nothing: Machine = {
   hasJars: () => false,
   installCommand: () => undefined,
 };
-const withJava: Machine = { ...nothing, java: () => 17, hasMaven: () => true };
+const withJava: Machine = { ...nothing, java: () => 25, hasMaven: () => true };
 
 let folder: string;
 beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), "weir-log-"))));
@@ -42,7 +42,7 @@ describe("a new data folder", () => {
   });
 
   it("needs Kafka for OpenSearch", () => {
-    expect(() => choose(nothing, { usesOpenSearch: true })).toThrow(/^Kafka needs Java 17/);
+    expect(() => choose(nothing, { usesOpenSearch: true })).toThrow(/^Kafka needs Java 25/);
   });
 
   it.each(["hasBrokers", "usesOpenSearch", "movesLog"])("rejects --no-kafka with %s", (other) => {

@@ -15,14 +15,14 @@ function javaOf(version: string): string {
 }
 
 it("says what to install if Java is missing or too old", () => {
-  expect(() => findOpenSearchJava({ PATH: "" })).toThrow(/no Java on the PATH\. Install openjdk-21/);
-  expect(() => findOpenSearchJava({ PATH: join(javaOf("17.0.15"), "bin") })).toThrow(
-    /needs Java 21 or newer, and the one on the PATH is Java 17\. Install /,
+  expect(() => findOpenSearchJava({ PATH: "" })).toThrow(/no Java on the PATH\. .*adoptium/);
+  expect(() => findOpenSearchJava({ PATH: join(javaOf("21.0.4"), "bin") })).toThrow(
+    /needs Java 25 or newer, and the one on the PATH is Java 21\. .*adoptium/,
   );
 });
 
-it("prefers OPENSEARCH_JAVA_HOME to the Java that runs Kafka", () => {
-  const home = javaOf("21.0.4");
-  const env = { OPENSEARCH_JAVA_HOME: home, PATH: join(javaOf("17.0.15"), "bin") };
+it("takes the Java on the PATH, which also runs Kafka", () => {
+  const home = javaOf("25.0.3");
+  const env = { OPENSEARCH_JAVA_HOME: javaOf("25.0.2"), PATH: join(home, "bin") };
   expect(findOpenSearchJava(env).javaHome).toBe(realpathSync(home));
 });

@@ -3,11 +3,10 @@ import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 
 import { javaMajor } from "../broker/choose-runtime.ts";
+import { javaAdvice, javaInstallCommand, OLDEST_JAVA } from "../broker/install-java.ts";
 import { FALLBACK_ROOT, makeEnterable } from "../database/fallback-folder.ts";
 import { canEnter, type Owner, postgresOwner } from "../database/owner.ts";
 import { type Download, type DownloadOptions, fetchWithMaven } from "../process/maven.ts";
-
-const OLDEST_JAVA = 21;
 
 /** A download of OpenSearch. */
 export interface Distribution extends Download {
@@ -44,32 +43,28 @@ export interface OpenSearchRuntime extends OpenSearchJava {
 }
 
 /**
- * Finds the Java in OPENSEARCH_JAVA_HOME, or else on the PATH.
+ * Finds the Java on the PATH.
  *
  * @throws Error that says what to install, if it is missing or too old.
  */
 export function findOpenSearchJava(env: NodeJS.ProcessEnv = process.env): OpenSearchJava {
   const user = postgresOwner();
-  const named = env["OPENSEARCH_JAVA_HOME"];
-  const candidates = named ? [join(named, "bin")] : (env["PATH"] ?? "").split(delimiter);
-  const java = candidates.map((folder) => join(folder, "java")).find(existsSync);
-  const where = named ? `in OPENSEARCH_JAVA_HOME (${named})` : "on the PATH";
-  if (java === undefined) throw needsJava(`there is no Java ${where}`);
+  const folders = (env["PATH"] ?? "").split(delimiter);
+  const java = folders.map((folder) => join(folder, "java")).find(existsSync);
+  if (java === undefined) throw needsJava("there is no Java on the PATH");
   if (user !== undefined && !canEnter(user, java))
     throw needsJava(`its user (uid ${user.uid}) cannot run ${java}`);
   // On macOS, the java on the PATH only starts the real one.
   const { stderr } = spawnSync(java, ["-XshowSettings:properties", "-version"], { encoding: "utf8" });
   const major = javaMajor(stderr);
   if (major === undefined || major < OLDEST_JAVA)
-    throw needsJava(`the one ${where} ${major === undefined ? "does not run" : `is Java ${major}`}`);
+    throw needsJava(`the one on the PATH ${major === undefined ? "does not run" : `is Java ${major}`}`);
   return { javaHome: /java\.home = (.+)/.exec(stderr)?.[1] ?? dirname(dirname(realpathSync(java))), user };
 }
 
 function needsJava(problem: string): Error {
   return new Error(
-    `OpenSearch needs Java ${OLDEST_JAVA} or newer, and ${problem}. Install openjdk-21-jre-headless (Ubuntu, Debian 13), ` +
-      "java-21-openjdk-headless (Fedora) or openjdk (Homebrew), or unpack one from https://adoptium.net and set " +
-      "OPENSEARCH_JAVA_HOME to its folder.",
+    `OpenSearch needs Java ${OLDEST_JAVA} or newer, and ${problem}. ${javaAdvice(javaInstallCommand())}`,
   );
 }
 

@@ -64,7 +64,7 @@ describe("a failed start", () => {
 
   it("says what is missing if OpenSearch needs Kafka, and there is neither Java nor Docker", async () => {
     const settings = { WEIR_PORT: "0", WEIR_OPENSEARCH_URL: `http://${CLOSED_ADDRESS}`, PATH: "" };
-    expect(await failedStart(settings)).toMatch(/^Kafka needs Java 17 with Maven, or Docker;[^\n]*$/);
+    expect(await failedStart(settings)).toMatch(/^Kafka needs Java 25 with Maven, or Docker;[^\n]*$/);
   });
 
   it("names the data folder if it is not writable", async () => {

@@ -8,7 +8,6 @@ import { cacheFolder } from "../../../dev/broker/jars.ts";
 import { startChild, untilReady } from "../../../dev/process/child.ts";
 import { fetchWithMaven, UTF8_NAMES } from "../../../dev/process/maven.ts";
 import { freePort } from "../../../dev/process/ports.ts";
-import { findOpenSearchJava } from "../../../dev/search/runtime.ts";
 import { INSTALL_MS } from "../../support/install-limit.ts";
 
 const HOME = "keycloak-26.7.3";
@@ -22,7 +21,7 @@ export interface Keycloak extends AsyncDisposable {
 }
 
 /** Returns the folder of a Keycloak that keeps its data in memory. Downloads and builds it the first time. */
-async function fetchKeycloak(javaHome: string): Promise<string> {
+async function fetchKeycloak(): Promise<string> {
   const folder = await fetchWithMaven(
     cacheFolder(),
     {
@@ -38,7 +37,7 @@ async function fetchKeycloak(javaHome: string): Promise<string> {
       // Keycloak would otherwise repeat this build at every start.
       finish: (into) =>
         void execFileSync(join(into, HOME, "bin/kc.sh"), ["build", "--db=dev-mem"], {
-          env: { PATH: process.env["PATH"], JAVA_HOME: javaHome },
+          env: { PATH: process.env["PATH"] },
           timeout: INSTALL_MS,
         }),
     },
@@ -47,14 +46,13 @@ async function fetchKeycloak(javaHome: string): Promise<string> {
   return join(folder, HOME);
 }
 
-/** Starts a throwaway Keycloak on loopback, with the Java that runs OpenSearch. */
+/** Starts a throwaway Keycloak on loopback. */
 export async function startKeycloak(): Promise<Keycloak> {
   await using stack = new AsyncDisposableStack();
-  const { javaHome } = findOpenSearchJava();
   const home = mkdtempSync(join(tmpdir(), "weir-keycloak-"));
   stack.defer(() => rmSync(home, { recursive: true, force: true }));
   // A copy, because Keycloak writes into its own folder.
-  cpSync(await fetchKeycloak(javaHome), home, { recursive: true });
+  cpSync(await fetchKeycloak(), home, { recursive: true });
 
   const port = await freePort(2);
   const url = `http://127.0.0.1:${port}`;
@@ -62,7 +60,7 @@ export async function startKeycloak(): Promise<Keycloak> {
   const child = await startChild({
     name: "Keycloak",
     // Killing kc.sh would leave its Java running.
-    command: join(javaHome, "bin/java"),
+    command: "java",
     args: [
       "-Xmx768m",
       "-XX:+UseSerialGC",
@@ -86,6 +84,7 @@ export async function startKeycloak(): Promise<Keycloak> {
     ],
     cwd: home,
     env: {
+      PATH: process.env["PATH"],
       ...UTF8_NAMES,
       KC_HTTP_MANAGEMENT_HOST: "127.0.0.1",
       KC_HTTP_MANAGEMENT_PORT: String(port + 1),
