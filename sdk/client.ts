@@ -142,7 +142,7 @@ export interface WeirClient<Events = unknown>
 }
 
 /**
- * Creates a Weir client for Node.js (20 or later), browsers, Bun, Deno and workerd. It speaks the Connect protocol
+ * Creates a Weir client for Node.js (26 or later), browsers, Bun, Deno and workerd. It speaks the Connect protocol
  * over fetch. Nothing is sent until a method is called, and only publishers need closing. A failed call rejects with a
  * ConnectError, which `weirErrorOf` decodes. Only `publish`, `stats`, `ensureSubscription`, publishers, tails and consumers retry automatically.
  *

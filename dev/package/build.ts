@@ -26,8 +26,8 @@ copySources();
 writeManifest();
 // `weir init` copies this project, which stays TypeScript, together with the SDK's tarball.
 cpSync(join(root, "examples/starter"), join(dist, "examples/starter"), { recursive: true });
-// The compiled SDK also replaces its copy in dist/, which lacks type declarations, CommonJS, and syntax that Node.js 20
-// and browsers understand.
+// The compiled SDK also replaces its copy in dist/, which lacks type declarations, CommonJS, and syntax that browsers
+// understand.
 packSdk(join(dist, "examples/starter/vendor"), dist);
 tool(
   "vite",

@@ -20,7 +20,7 @@ export async function readText({ body }: Response, maxBytes: number): Promise<st
  * reuse a connection that may have gone silent since, and with HTTP/2 would do so on every retry.
  */
 export function fetchAndClose(url: string, init: RequestInit): Promise<Response> {
-  const key = Symbol.for(`undici.globalDispatcher.${parseInt(process.versions["undici"]!) < 8 ? 1 : 2}`);
+  const key = Symbol.for("undici.globalDispatcher.2");
   // The global dispatcher has the proxy of NODE_USE_ENV_PROXY. It exists once `fetch` has been called.
   const dispatch = (request: object, handler: object): unknown =>
     (Reflect.get(globalThis, key) as { dispatch: typeof dispatch }).dispatch(

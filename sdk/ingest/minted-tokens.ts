@@ -104,7 +104,7 @@ function readContext({ AsyncResource }: AsyncHooks): readonly unknown[] {
   const resource = new AsyncResource("weir.publish", { requireManualDestroy: true });
   const context: unknown[] = [];
   for (const key of Object.getOwnPropertySymbols(resource)) {
-    // Since Node.js 24, one map has all stores.
+    // One map has all stores. A library that tracks contexts with async hooks adds a key of its own.
     if (key.description === "context_frame") context.push(...[...((resource[key] as []) ?? [])].flat());
     else if (!key.description?.includes("async_id")) context.push(key, resource[key]);
   }

@@ -17,13 +17,16 @@ export interface Dispatcher {
   dispatch(request: { readonly origin: string; readonly [key: string]: unknown }, handler: object): unknown;
 }
 
+/** A response's headers, as undici reports them. */
+type RawHeaders = Readonly<Record<string, string | string[]>>;
+
 declare const Buffer: { concat(chunks: Uint8Array[]): Uint8Array<ArrayBuffer> };
 
 const globals = globalThis as { process?: { versions?: { undici?: string } }; [key: symbol]: unknown };
 
-/** The version of the dispatcher's interface, by the major version of the undici in Node.js. */
-const INTERFACE_VERSIONS: Readonly<Record<number, 1 | 2>> = { 6: 1, 7: 1, 8: 2 };
-const interfaceVersion = INTERFACE_VERSIONS[parseInt(globals.process?.versions?.undici ?? "")];
+/** The dispatcher's interface changes between major versions of undici. This file knows the one in Node.js 26. */
+const IS_KNOWN_UNDICI = parseInt(globals.process?.versions?.undici ?? "") === 8;
+const GLOBAL_DISPATCHER = Symbol.for("undici.globalDispatcher.2");
 
 /**
  * Returns the dispatcher that the global `fetch` would use now, without HTTP/2. Returns undefined if a program has replaced
@@ -36,7 +39,7 @@ export function findDispatcher(): Dispatcher | undefined {
 /** Whether this is Node.js's own `fetch`. */
 export function isNodeFetch(fetch: unknown): boolean {
   // A sandbox such as Jest's has its own `Function`, and its globals are not the ones that `fetch` reads.
-  if (interfaceVersion === undefined || !(fetch instanceof Function)) return false;
+  if (!IS_KNOWN_UNDICI || !(fetch instanceof Function)) return false;
   // `fetch` may have been replaced before the SDK was loaded, so only its source identifies it. Some wrappers override `toString`.
   return Function.prototype.toString.call(fetch).includes("internal/deps/undici");
 }
@@ -53,8 +56,8 @@ export function withoutHttp2(init: RequestInit): RequestInit {
  * prefers, every retry reuses a silent connection, and calls can wait for an open stream after a proxy's GOAWAY.
  */
 function globalDispatcher(): Dispatcher | undefined {
-  const inner = globals[Symbol.for(`undici.globalDispatcher.${interfaceVersion}`)] as Dispatcher | undefined;
-  if (interfaceVersion === 1 || inner === undefined || inner.isMockActive) return inner;
+  const inner = IS_KNOWN_UNDICI ? (globals[GLOBAL_DISPATCHER] as Dispatcher | undefined) : undefined;
+  if (inner === undefined || inner.isMockActive) return inner;
   return {
     dispatch: (request, handler) =>
       inner.dispatch(request.origin.startsWith("https:") ? { ...request, allowH2: false } : request, handler),
@@ -78,22 +81,27 @@ export function post(
       abortRequest?.(signal!.reason);
     };
     signal?.addEventListener("abort", onAbort);
-    const handler = toUndiciHandler({
-      // A request can be aborted only once it has a connection.
-      onStart: (abort) => (signal?.aborted ? abort(signal.reason) : (abortRequest = abort)),
-      onHeaders: (status, headers) => (head = { status, headers: new Headers(headers) }),
-      onData: (chunk) => chunks.push(chunk),
-      onEnd() {
+    const handler = {
+      onRequestStart(controller: Pick<AbortController, "abort">) {
+        // A request can be aborted only once it has a connection.
+        if (signal?.aborted) controller.abort(signal.reason);
+        else abortRequest = (reason) => controller.abort(reason);
+      },
+      onResponseStart(_: unknown, status: number, headers: RawHeaders) {
+        head = { status, headers: toHeaders(headers) };
+      },
+      onResponseData: (_: unknown, chunk: Uint8Array) => chunks.push(chunk),
+      onResponseEnd() {
         signal?.removeEventListener("abort", onAbort);
         // Messages keep slices of the body, which must be neither Buffers nor parts of Node.js's shared pool.
         resolve({ ...head, body: new Uint8Array(Buffer.concat(chunks)) });
       },
-      onError(cause) {
+      onResponseError(_: unknown, cause: unknown) {
         signal?.removeEventListener("abort", onAbort);
         // The error of `fetch`, so that callers see no difference.
         reject(new TypeError("fetch failed", { cause: withAdvice(cause) }));
       },
-    });
+    };
     const path = url.pathname + url.search;
     dispatcher.dispatch(
       { origin: url.origin, path, method: "POST", maxRedirections: 0, ...request },
@@ -108,40 +116,6 @@ function withAdvice(cause: unknown): unknown {
   return explained === message ? cause : Object.assign(new Error(explained, { cause }), { code });
 }
 
-interface Listener {
-  readonly onStart: (abort: (reason: unknown) => void) => void;
-  readonly onHeaders: (status: number, headers: [string, string][]) => void;
-  readonly onData: (chunk: Uint8Array) => void;
-  readonly onEnd: () => void;
-  readonly onError: (error: unknown) => void;
-}
-
-function toUndiciHandler({ onStart, onHeaders, onData, onEnd, onError }: Listener): object {
-  if (interfaceVersion === 1)
-    return {
-      onConnect: onStart,
-      onHeaders(status: number, raw: readonly { toString(encoding: string): string }[]) {
-        const texts = raw.map((part) => part.toString("latin1"));
-        onHeaders(
-          status,
-          texts.flatMap((name, index) => (index % 2 === 0 ? [[name, texts[index + 1]!]] : [])),
-        );
-      },
-      onData,
-      onComplete: onEnd,
-      onError,
-    };
-  return {
-    onRequestStart: (controller: Pick<AbortController, "abort">) =>
-      onStart((reason) => controller.abort(reason)),
-    onResponseStart(_: unknown, status: number, headers: Record<string, string | string[]>) {
-      onHeaders(
-        status,
-        Object.entries(headers).map(([name, value]) => [name, [value].flat().join(", ")]),
-      );
-    },
-    onResponseData: (_: unknown, chunk: Uint8Array) => onData(chunk),
-    onResponseEnd: onEnd,
-    onResponseError: (_: unknown, error: unknown) => onError(error),
-  };
+function toHeaders(raw: RawHeaders): Headers {
+  return new Headers(Object.entries(raw).map(([name, value]) => [name, [value].flat().join(", ")]));
 }

@@ -120,10 +120,8 @@ async function limitCpu(thread: Worker, limits: SchemaLimits, signal: AbortSigna
   let startMs: number | undefined;
   for (;;) {
     await sleep(CPU_POLL_MS, undefined, { signal });
-    // Node.js before 24.6 measures only the whole process.
-    const source: Worker | NodeJS.Process = "cpuUsage" in Worker.prototype ? thread : process;
     // A thread that is out of memory stops answering before it reports that.
-    const usage = await Promise.resolve(source.cpuUsage()).catch(() => undefined);
+    const usage = await thread.cpuUsage().catch(() => undefined);
     if (usage === undefined) continue;
     const usedMs = (usage.user + usage.system) / 1_000;
     startMs ??= usedMs;

@@ -5,7 +5,7 @@ import { runInProcess } from "../support/cli/command.ts";
 import { blocksOf } from "../support/markdown.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir } from "../support/weir.ts";
-import { createProject, nodePackage, packSdk, type ScratchProject } from "../support/sdk/installed.ts";
+import { createProject, packSdk, type ScratchProject } from "../support/sdk/installed.ts";
 import { untilConsuming } from "../support/sdk/running-consumer.ts";
 
 const CONNECT = ["connect", "connect-web", "connect-node"].map((name) => `@connectrpc/${name}`);
@@ -13,13 +13,10 @@ const README_PEERS = /^npm install \S+ (.+)$/m.exec(blocksOf("sdk/README.md")[0]
 
 const stack = new AsyncDisposableStack();
 let tarball: string;
-let node20: string;
 let env: Record<"WEIR_URL" | "WEIR_TOKEN", string>;
 beforeAll(async () => {
   const tools = stack.use(createProject());
   ({ tarball } = await packSdk(tools));
-  await tools.install([nodePackage("20.20.2")]);
-  node20 = join(tools.folder, "node_modules/node20/bin/node");
   const weir = stack.use(await startWeir({ workers: true }));
   await untilConsuming(weir);
   const scope = "events.write events.read subscriptions.write deliveries.pull";
@@ -30,7 +27,7 @@ afterAll(() => stack.disposeAsync());
 async function expectToWork(project: ScratchProject): Promise<void> {
   const installed = await project.run("npm", ["ls", "--all", "--parseable"]);
   expect(installed.match(/@connectrpc\/connect$/gm)).toHaveLength(1);
-  expect(await project.run(node20, ["main.js"], env)).toBe("works\nreceipt\n");
+  expect(await project.run("node", ["main.js"], env)).toBe("works\nreceipt\n");
 }
 
 describe("the SDK installs and works", { timeout: INSTALL_MS }, () => {
@@ -39,7 +36,7 @@ describe("the SDK installs and works", { timeout: INSTALL_MS }, () => {
     await project.install(CONNECT.map((name) => `${name}@${version}`));
     await project.install([tarball, "@connectrpc/connect-query"]);
     await expectToWork(project);
-    expect(await project.run(node20, ["--expose-gc", "memory.js"])).toBe("flat flat flat\n");
+    expect(await project.run("node", ["--expose-gc", "memory.js"])).toBe("flat flat flat\n");
   });
 
   test("as the README says, before Connect-Web and Connect-Query", async () => {

@@ -8,17 +8,11 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { createWeirClient } from "../../sdk/index.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { installPackedSdk, JEST, nodePackage, type ScratchProject } from "../support/sdk/installed.ts";
+import { installPackedSdk, JEST, type ScratchProject } from "../support/sdk/installed.ts";
 import { untilConsuming } from "../support/sdk/running-consumer.ts";
 import { startWorker, type Worker } from "./workerd.ts";
 
-const RUNTIMES = [
-  nodePackage("22.24.0"),
-  nodePackage("24.24.0"),
-  "bun@1.5.0",
-  "deno@2.9.6",
-  "workerd@1.20261211.1",
-];
+const RUNTIMES = ["bun@1.5.0", "deno@2.9.6", "workerd@1.20261211.1"];
 const TS_JEST = [JEST, "ts-jest@29.4.15", "typescript@5.9.3"];
 
 const stack = new AsyncDisposableStack();
@@ -43,16 +37,10 @@ function run(pattern: string, ...args: readonly string[]): Promise<string> {
 }
 
 test.each([
-  ["Node.js 22", "node22/bin/node", []],
-  ["Node.js 24", "node24/bin/node", []],
   ["Bun", "@oven/*/bin/bun", []],
   ["Deno", "@deno/*/deno", ["run", "--allow-env", "--allow-read=.", "--allow-net=127.0.0.1"]],
 ])("a service runs on %s, and its process ends", async (_, program, flags) => {
   expect(await run(program, ...flags, "main.js")).toBe("works\nreceipt\n");
-});
-
-test.each([22, 24])("on Node.js %d, no stream keeps its messages", async (version) => {
-  expect(await run(`node${version}/bin/node`, "--expose-gc", "memory.js")).toBe("flat flat flat\n");
 });
 
 // NestJS sets its projects up in these two ways.
@@ -89,7 +77,7 @@ test("an invalid filter ends a tail", async () => {
   SearchService.missing;
 });`,
     );
-    await run("node22/bin/node", "node_modules/typescript/bin/tsc", "--noEmit", "-p", module);
+    await project.run("node", ["node_modules/typescript/bin/tsc", "--noEmit", "-p", module]);
     const jest = [
       "node_modules/jest/bin/jest.js",
       "--json",
@@ -97,7 +85,7 @@ test("an invalid filter ends a tail", async () => {
       "-c",
       `${module}/package.json`,
     ];
-    expect(JSON.parse(await run("node22/bin/node", ...jest))).toMatchObject({
+    expect(JSON.parse(await project.run("node", jest, env))).toMatchObject({
       success: true,
       numPassedTests: 1,
     });

@@ -13,13 +13,7 @@ import { queryOnce } from "../support/postgres/query.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import {
-  installPackedSdk,
-  JEST,
-  nodePackage,
-  type PackedSdk,
-  type ScratchProject,
-} from "../support/sdk/installed.ts";
+import { installPackedSdk, JEST, type PackedSdk, type ScratchProject } from "../support/sdk/installed.ts";
 import { untilConsuming } from "../support/sdk/running-consumer.ts";
 
 /** The size limit, in gzipped bytes, for a page that publishes and searches. Most of it is protobuf-es and Connect. */
@@ -34,13 +28,11 @@ const SNIPPETS = ["sdk/README.md", "docs/reference/sdk.md"].flatMap((page) =>
 );
 const snippetWith = (text: string): string => SNIPPETS.find((snippet) => snippet.includes(text))!;
 
-const NODE_20 = "node_modules/node20/bin/node";
-
 const stack = new AsyncDisposableStack();
 let project: ScratchProject & PackedSdk;
 let weir: Weir;
 beforeAll(async () => {
-  project = stack.use(await installPackedSdk(["zod@4.7.2", nodePackage("20.20.2"), JEST]));
+  project = stack.use(await installPackedSdk(["zod@4.7.2", JEST]));
   for (const name of ["schemas.ts", "weir.ts"]) project.write(name, snippetWith(`// ${name}`));
   weir = stack.use(await startWeir({ serve: true }));
 }, INSTALL_MS);
@@ -128,12 +120,12 @@ console.log(JSON.stringify([
   ]);
 });
 
-test("on Node.js 20, every entry point has the same exports and errors in both module formats", async () => {
-  expect(await project.run(NODE_20, ["--no-experimental-require-module", "formats.js"])).toBe("same\n");
+test("every entry point has the same exports and errors in both module formats", async () => {
+  expect(await project.run("node", ["--no-experimental-require-module", "formats.js"])).toBe("same\n");
 });
 
-test("on Node.js 20, no stream keeps its messages", async () => {
-  expect(await project.run(NODE_20, ["--expose-gc", "memory.js"])).toBe("flat flat flat\n");
+test("no stream keeps its messages", async () => {
+  expect(await project.run("node", ["--expose-gc", "memory.js"])).toBe("flat flat flat\n");
 });
 
 test("the outbox entry point works without a database library", async () => {
@@ -335,11 +327,11 @@ console.log(await token(), String(fetches));`;
     expect(await run(program)).toEqual(["t 2"]);
   });
 
-  test("a CommonJS service does the same under Jest with its defaults on Node.js 20", async () => {
+  test("a CommonJS service does the same under Jest with its defaults", async () => {
     const scope = "events.write events.read subscriptions.write deliveries.pull";
     const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token({ scope }) };
     const report = await project.run(
-      NODE_20,
+      "node",
       ["node_modules/jest/bin/jest.js", "--json", "--cacheDirectory=.cache"],
       env,
     );

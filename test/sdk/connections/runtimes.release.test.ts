@@ -7,7 +7,7 @@ import { createCertificate } from "../../support/certificate.ts";
 import { startReceiver } from "../../support/deliveries/receiver.ts";
 import { INSTALL_MS } from "../../support/install-limit.ts";
 import { ROOT } from "../../support/markdown.ts";
-import { createProject, nodePackage, type ScratchProject } from "../../support/sdk/installed.ts";
+import { createProject, type ScratchProject } from "../../support/sdk/installed.ts";
 import { startTlsProxy, type TlsProxy } from "../../support/sdk/tls-proxy.ts";
 import { createClients } from "../../support/server/clients.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
@@ -28,7 +28,6 @@ beforeAll(async () => {
   await using stack = new AsyncDisposableStack();
   project = stack.use(createProject());
   project.write("ca.pem", certificate.certificate);
-  await project.install([nodePackage("24.24.0")]);
   if (!("missing" in python)) stack.defer(await installPackage());
   weir = stack.use(await startWeir({ serve: true }));
   token = await weir.token();
@@ -98,25 +97,22 @@ function clientOf({ child, output }: ReturnType<typeof start>, hasTailed: (id: s
   };
 }
 
-const nodeOf = (major: number): string =>
-  major === 26 ? process.execPath : join(project.folder, `node_modules/node${major}/bin/node`);
-
 describe.concurrent("a reload stalls nothing, and silence loses nothing,", { timeout: 240_000 }, () => {
-  test.for([24, 26])("with the SDK on Node.js %d", async (major, context) => {
+  test("with the TypeScript SDK", async (context) => {
     using proxy = await startTlsProxy(weir.baseUrl, certificate, 50);
-    const args = [join(import.meta.dirname, "program.ts"), ...(await subscribe(`node-${major}`))];
-    const program = start(context, proxy, nodeOf(major), ...args);
+    const args = [join(import.meta.dirname, "program.ts"), ...(await subscribe("node"))];
+    const program = start(context, proxy, process.execPath, ...args);
     await context.expect.poll(program.output, A_MINUTE).toContain("opened");
     const hasTailed = (id: string): boolean => program.output().includes(`tailed ${id}\n`);
     await expectToKeepUp(context, proxy, clientOf(program, hasTailed));
   });
 
-  test.for([24, 26])("with the weir command on Node.js %d", async (major, context) => {
+  test("with the weir command", async (context) => {
     using proxy = await startTlsProxy(weir.baseUrl, certificate, 50);
     await using receiver = await startReceiver();
-    const source = `/cli-${major}`;
+    const source = "/cli";
     const run = (...args: string[]) =>
-      start(context, proxy, nodeOf(major), join(ROOT, "cli/weir.mjs"), ...args);
+      start(context, proxy, process.execPath, join(ROOT, "cli/weir.mjs"), ...args);
     const send = run("send", "-");
     const tail = run("tail", `source = "${source}"`, "--from", "now-1h");
     const listen = run("listen", `source = "${source}"`, "--forward-to", receiver.url);

@@ -41,7 +41,7 @@ async function useNock(name) {
 }
 
 async function useDispatcher(create) {
-  const undici = await import(parseInt(process.versions.undici) < 8 ? "undici6" : "undici");
+  const undici = await import("undici");
   undici.setGlobalDispatcher(create(undici));
 }
 
