@@ -117,7 +117,7 @@ async function readme({ second }: Reader): Promise<void> {
   const { text } = blocksOf("README.md").find(({ language }) => language === "ts")!;
   const file = join(shop, "src/readme.ts");
   writeFileSync(file, `import { weir } from "./weir.ts";\n${text}`);
-  const program = second.start("npm run check; node --import tsx src/readme.ts");
+  const program = second.start("npm run check; node src/readme.ts");
   await program.shows("Invoice for order A-17");
   await program.interrupt();
   rmSync(file);

@@ -1,6 +1,6 @@
 module weir.test/interop
 
-go 1.23.0
+go 1.27.0
 
 require (
 	github.com/IBM/sarama v1.45.2
