@@ -1,4 +1,4 @@
-# Dependabot cannot read the Dockerfile's base image, which is an ARG. A test keeps it equal to the Node.js in package.json.
+# Dependabot cannot read the Dockerfile's base image, which is an ARG. Raise it with each release, as docs/internals/recipes.md says.
 version: 2
 updates:
   - package-ecosystem: npm
@@ -6,8 +6,8 @@ updates:
     schedule: { interval: weekly }
     groups:
       # A dependency joins the first group that matches. Major versions get a pull request each.
-      node-and-postgresql:
-        patterns: ["node-linux-*", "node-darwin-*", "node-bin-*", "@embedded-postgres/*"]
+      postgresql:
+        patterns: ["@embedded-postgres/*"]
       npm:
         patterns: ["*"]
         update-types: [minor, patch]

@@ -25,6 +25,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         # The upgrade tests and the check for breaking changes need the commit of every release.
         with: { fetch-depth: 0, persist-credentials: false }
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
+        with: { node-version: 26, check-latest: true }
       # Downloads only. Each part has a cache of its own, because each needs other things.
       - uses: actions/cache@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:
@@ -34,7 +36,7 @@ jobs:
             ~/.cache/weir
           key: part-${{ strategy.job-index }}-${{ hashFiles('package-lock.json', '.ci/run', 'dev/*/pom.xml', 'sdk/python/requirements-dev.txt') }}
           restore-keys: part-${{ strategy.job-index }}-
-      # .ci/run installs its tools with micromamba, and system packages only as root.
+      # .ci/run installs its tools, Java, Python and Go with micromamba, and system packages only as root.
       - if: matrix.part != 'check'
         uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with: { init-shell: none }
@@ -54,6 +56,10 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
+        with: { node-version: 26, check-latest: true }
+      - uses: actions/setup-java@d1374f8ac74474200d16ef8ecee22c7ae7a51880 # v6.3.0
+        with: { distribution: temurin, java-version: 25 }
       - run: npm test
       - name: Start and stop Weir
         run: |
@@ -67,6 +73,8 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
+        with: { node-version: 26, check-latest: true }
       - run: npm test
         env: { WEIR_TEST_SERVICES: containers }
 

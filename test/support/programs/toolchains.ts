@@ -32,8 +32,8 @@ export async function offer<T>(name: string, prepare: () => Promise<T>): Promise
 /** Installs a requirements file for this run from pip's configured index, and returns the environment that finds it. */
 export async function installPython(requirements: string): Promise<Readonly<Record<string, string>>> {
   const packages = mkdtempSync(join(tmpdir(), "weir-python-"));
-  const isNewEnough = "import sys; sys.exit(sys.version_info < (3, 10))";
-  await need("python3", ["-c", isNewEnough], "Python 3.10 or newer");
+  const isNewEnough = "import sys; sys.exit(sys.version_info < (3, 15))";
+  await need("python3", ["-c", isNewEnough], "Python 3.15 or newer");
   const install = [
     "-m",
     "pip",
