@@ -42,11 +42,9 @@ const config: OxlintConfig = defineConfig({
     {
       files: [
         "lib/runtime/config.ts",
-        "lib/runtime/versions/choose-node.mjs",
         "cli/command/connection.ts",
         "cli/platform/exec.ts",
         "cli/subscriptions/option-values.ts",
-        "cli/weir.mjs",
         "lib/postgres-client/client.ts",
         "dev/**",
         "test/**",

@@ -2,9 +2,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 
-import { fail, requireNode, root, run } from "./install.mjs";
+import { fail, root, run } from "./install.mjs";
 
 if (!existsSync(join(root, "node_modules", "vite")))
   fail("Weir cannot be built without its development dependencies. Run: npm ci");
 const build = join(root, "dev", "package", "build.ts");
-process.exitCode = await run(requireNode(), ["--disable-warning=ExperimentalWarning", build]);
+process.exitCode = await run(process.execPath, ["--disable-warning=ExperimentalWarning", build]);

@@ -1,6 +1,7 @@
-// `npm run check`: installs what is missing, then runs dev/check.ts on the chosen Node.js.
+// `npm run check`: installs what is missing, then runs dev/check.ts.
 import { join } from "node:path";
 
 import { prepare, root, run } from "./install.mjs";
 
-process.exitCode = await run(await prepare(), [join(root, "dev", "check.ts"), ...process.argv.slice(2)]);
+await prepare();
+process.exitCode = await run(process.execPath, [join(root, "dev", "check.ts"), ...process.argv.slice(2)]);

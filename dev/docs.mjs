@@ -1,6 +1,7 @@
-// `npm run docs`: installs what is missing, then runs dev/site/main.ts on the chosen Node.js.
+// `npm run docs`: installs what is missing, then runs dev/site/main.ts.
 import { join } from "node:path";
 
 import { prepare, root, run } from "./install.mjs";
 
-process.exitCode = await run(await prepare(), [join(root, "dev/site/main.ts"), ...process.argv.slice(2)]);
+await prepare();
+process.exitCode = await run(process.execPath, [join(root, "dev/site/main.ts"), ...process.argv.slice(2)]);

@@ -1,5 +1,4 @@
-// Runs on Node.js 20 or later and imports no package, because a fresh clone has neither our packages nor our pinned
-// Node.js.
+// Imports no package, because a fresh clone has none.
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
@@ -10,7 +9,6 @@ import {
   readFileSync,
   rmSync,
   statSync,
-  symlinkSync,
   utimes,
   writeFileSync,
 } from "node:fs";
@@ -19,12 +17,9 @@ import { delimiter, dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
-import { chooseNode, versionOf } from "#runtime/versions/choose-node.mjs";
-
 /** The repository root. */
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
-const OLDEST = 20;
 const RELAYED = ["SIGINT", "SIGTERM", "SIGHUP"];
 /** One Ctrl-C arrives from both the terminal and npm. */
 const SAME_SIGNAL_MS = 500;
@@ -41,31 +36,9 @@ export function fail(line) {
   process.exit(1);
 }
 
-/**
- * Installs the locked dependencies if they are missing or stale, and returns the result of `requireNode`.
- *
- * @returns {Promise<string>} the path of the executable
- */
+/** Installs the locked dependencies if they are missing or stale. */
 export async function prepare() {
-  if (Number(process.versions.node.split(".")[0]) < OLDEST) {
-    fail(`Weir needs Node.js ${OLDEST} or newer, but this is ${process.version}.`);
-  }
   if (!isInstalled()) await withInstallLock(install);
-  return requireNode();
-}
-
-/**
- * Returns the Node.js to continue with. Exits with a one-line error if none can run Weir.
- *
- * @returns {string} the path of the executable
- */
-export function requireNode() {
-  linkNode();
-  try {
-    return chooseNode();
-  } catch (error) {
-    return fail(error.message);
-  }
 }
 
 /** The last signal that was forwarded. */
@@ -136,9 +109,7 @@ function packagesIn(lockfile) {
 async function install() {
   if (isInstalled()) return;
   if (process.platform === "linux" && !process.report.getReport().header.glibcVersionRuntime)
-    fail(
-      "The bundled PostgreSQL and Node.js need a Linux with glibc, but this system uses musl (as Alpine does).",
-    );
+    fail("The bundled PostgreSQL needs a Linux with glibc, but this system uses musl (as Alpine does).");
   const needsNpmCi = !isInstalledByHand();
   if (needsNpmCi) process.stderr.write("installing the locked dependencies (npm ci)\n");
   const started = Date.now();
@@ -147,18 +118,13 @@ async function install() {
     process.stderr.write(`still waiting for npm (${Math.round((Date.now() - started) / 1000)} s)\n`);
   }, NOTICE_MS);
   const hash = lockHash();
-  // On some systems npm runs only on the system's Node.js.
-  const code = needsNpmCi ? await npm(process.env.npm_node_execpath ?? "node", "ci") : 0;
+  const code = needsNpmCi ? await runNpmCi() : 0;
   if (code !== 0) fail(`The dependencies could not be installed: npm ci exited with code ${code}.`);
-  // npm skips packages that need a newer Node.js than it runs on. The pinned one is installed now, so try again.
-  if (missingPackages().length > 0) await npm("node", "install", "--no-save");
   clearInterval(notice);
   const missing = missingPackages();
   const { optionalDependencies = {} } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   const needed = missing.filter((path) => path.replace("node_modules/", "") in optionalDependencies);
   if (needed.length > 0) fail(`npm could not install ${needed.join(", ")}: run this again.`);
-  // An old Node.js may have skipped packages, so the installation is not complete until a newer Node.js can run.
-  requireNode();
   if (missing.length > 0) {
     process.stderr.write(
       `npm could not install ${missing.join(", ")}, which checks and tests may need: ` +
@@ -171,52 +137,27 @@ async function install() {
     process.stderr.write(`dependencies installed in ${((Date.now() - started) / 1000).toFixed(1)} s\n`);
 }
 
-/**
- * Runs npm and returns its exit code. Through PATH, a bare `node` is the pinned Node.js if it can run, otherwise the
- * current one.
- */
-async function npm(node, ...command) {
-  // Weir needs no install script. They would run on the pinned Node.js, and if it cannot run, npm would drop their packages.
-  const args = [...command, "--include=dev", "--include=optional", "--ignore-scripts"];
+/** Returns npm's exit code. */
+async function runNpmCi() {
+  // Weir needs no install script.
+  const args = ["ci", "--include=dev", "--include=optional", "--ignore-scripts"];
   const script = process.env.npm_execpath;
-  const code = await (script === undefined ? run("npm", args) : run(node, [script, ...args]));
+  const code = await (script === undefined ? run("npm", args) : run(process.execPath, [script, ...args]));
   if (relayed !== undefined) {
     process.stderr.write("interrupted\n");
     process.exit(128 + constants.signals[relayed]);
   }
-  if (code === 0) linkNode();
   return code;
 }
 
-/** The locked optional packages that are specific to this platform, by path. */
-function platformPackages() {
+/** The paths of the locked optional packages for this platform that npm failed to install. It skips them silently. */
+function missingPackages() {
   const fits = (wanted, here) => wanted === undefined || [wanted].flat().includes(here);
   return Object.entries(packagesIn(join(root, "package-lock.json")))
     .filter(([, { optional, os }]) => optional && os !== undefined && fits(os, process.platform))
-    .filter(([, { cpu, libc }]) => fits(cpu, process.arch) && fits(libc, "glibc"));
-}
-
-/** The packages for this platform that npm failed to install. It skips them silently. */
-function missingPackages() {
-  return platformPackages()
+    .filter(([, { cpu, libc }]) => fits(cpu, process.arch) && fits(libc, "glibc"))
     .map(([path]) => path)
     .filter((path) => !existsSync(join(root, path)));
-}
-
-/**
- * Makes the pinned Node.js the `node` of npm's scripts if it can run, and otherwise leaves them the user's own. npm links it
- * even if it cannot run. npm 10 and older delete the link when they skip other platforms' packages, which have the same link.
- */
-export function linkNode() {
-  const pinned = platformPackages().find(([, { bin }]) => bin?.node !== undefined);
-  if (pinned === undefined) return;
-  const [path, { bin }] = pinned;
-  const link = join(root, "node_modules", ".bin", "node");
-  if (versionOf(join(root, path, bin.node)) === undefined) rmSync(link, { force: true });
-  else if (!existsSync(link)) {
-    mkdirSync(dirname(link), { recursive: true });
-    symlinkSync(join("..", "..", path, bin.node), link);
-  }
 }
 
 /** Two concurrent installations would delete each other's node_modules. */

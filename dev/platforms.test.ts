@@ -20,6 +20,13 @@ it.each(["start", "test"])("on Windows, npm %s prints one line that names WSL", 
   expect(status).toBe(1);
 });
 
+it("on a Node.js without Temporal, weir prints one line that says what to install", () => {
+  const args = ["--no-harmony-temporal", "cli/weir.mjs", "--version"];
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: root, encoding: "utf8" });
+  expect(stdout + stderr).toMatch(/^Node\.js .* without Temporal.* Install .*nodejs\.org\.\n$/);
+  expect(status).toBe(2);
+});
+
 it("allows or denies the install script of every package, whatever its platform", () => {
   const { packages } = read("package-lock.json") as { packages: Record<string, { hasInstallScript?: true }> };
   const names = Object.entries(packages)

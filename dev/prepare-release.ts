@@ -1,16 +1,16 @@
-// `npm run release -- VERSION`: checks that the bundled Node.js and PostgreSQL are up to date, lists the other outdated
+// `npm run release -- VERSION`: checks that the bundled PostgreSQL is up to date, lists the other outdated
 // dependencies, and sets the version. It commits and publishes nothing.
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 
-import { compareVersions, requiredUpgrade } from "#runtime/versions/safe.mjs";
+import { compareVersions } from "#runtime/versions/safe.ts";
 
 import { setVersion } from "./package/set-version.ts";
 
 const GO_ON = "--allow-old-pins";
 const NPM_TIMEOUT_MS = 300_000;
 
-/** Its optional dependencies are the bundled Node.js and PostgreSQL for each platform. */
+/** Its optional dependencies are the bundled PostgreSQL for each platform. */
 const { version: current, optionalDependencies: pins } = JSON.parse(readFileSync("package.json", "utf8")) as {
   readonly version: string;
   readonly optionalDependencies: Readonly<Record<string, string>>;
@@ -30,12 +30,11 @@ function release(args: readonly string[]): void {
   if (compareVersions(version, current) <= 0) throw new Error(`The version must be higher than ${current}.`);
 
   print("Outdated dependencies", listOutdated());
-  print("Pins with known vulnerabilities, which the manual must name", listUnsafePins());
   const behind = listOldPins();
   print("Pins that are behind their line", behind);
   if (behind.length > 0 && !args.includes(GO_ON))
     throw new Error(
-      "Nothing was changed. Raise those pins, and if their release notes have a security fix, also lib/runtime/versions/safe.mjs. " +
+      "Nothing was changed. Raise those pins, and if their release notes have a security fix, also lib/runtime/versions/safe.ts. " +
         `To release without that, add ${GO_ON}.`,
     );
   print(`Set the version to ${version} in`, setVersion(version));
@@ -53,12 +52,6 @@ function listOutdated(): string[] {
         : `${name} ${wanted} → ${latest}`;
     },
   );
-}
-
-function listUnsafePins(): string[] {
-  return Object.entries(pins)
-    .filter(([name, pin]) => requiredUpgrade(name.startsWith("node-") ? "Node.js" : "PostgreSQL", pin))
-    .map(([name, pin]) => `${name} ${pin}`);
 }
 
 /** `npm outdated` would not do, because it knows only the latest release, which may be of another line. */

@@ -38,7 +38,7 @@ await launch().catch(report);
 
 /** Starts Weir, and stops it when requested or when one of its processes fails. */
 async function launch(): Promise<void> {
-  const args = process.argv.slice(2).filter((arg) => arg !== "--relayed");
+  const args = process.argv.slice(2);
   const known = ["--demo", "--watch", "--no-kafka", "--move-log", "--opensearch"];
   if (args.includes("--opensearch")) known.push("--move");
   if (args.some((arg) => !known.includes(arg)))

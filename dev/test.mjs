@@ -1,10 +1,10 @@
-// `npm test` and the `test:*` scripts: installs what is missing, then runs vitest on the chosen Node.js. Without
-// arguments it runs the quick tier. `npm test -- webhooks` runs the matching files of every tier.
+// `npm test` and the `test:*` scripts: installs what is missing, then runs vitest. Without arguments it runs the quick
+// tier. `npm test -- webhooks` runs the matching files of every tier.
 import { join } from "node:path";
 
 import { prepare, root, run } from "./install.mjs";
 
-const node = await prepare();
+await prepare();
 // Vitest and its workers keep compiled code where the processes that dev/ starts do.
 process.env.NODE_COMPILE_CACHE ??= join(root, "node_modules", ".cache", "node");
 
@@ -16,4 +16,8 @@ if (!args.some((arg) => arg.startsWith("--project"))) {
   if (!hasFilter) args.push("--tagsFilter=!slow");
 }
 const mode = args.includes("--watch") ? "watch" : "run";
-process.exitCode = await run(node, [join(root, "node_modules", "vitest", "vitest.mjs"), mode, ...args]);
+process.exitCode = await run(process.execPath, [
+  join(root, "node_modules", "vitest", "vitest.mjs"),
+  mode,
+  ...args,
+]);

@@ -29,7 +29,7 @@ export function onShutdownRequest(handlers: {
     output.on("error", () => firstAt ?? requestStop("the output was closed"));
   }
 
-  if (process.env["npm_lifecycle_event"] === undefined && !process.argv.includes("--relayed")) return;
+  if (process.env["npm_lifecycle_event"] === undefined) return;
   const parent = process.ppid;
   const watch = setInterval(() => {
     if (process.ppid === parent) return;

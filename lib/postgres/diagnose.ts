@@ -7,7 +7,7 @@ import { chosenDatabaseVariable } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { silentLogger } from "#runtime/log.ts";
-import { requiredUpgrade } from "#runtime/versions/safe.mjs";
+import { requiredUpgrade } from "#runtime/versions/safe.ts";
 
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/sessions/connection.ts";
 import { DISK_REMEDY, testDisk } from "./db/health/disk.ts";

@@ -1,9 +1,9 @@
 import { mkdtempDisposableSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { delimiter, dirname, join } from "node:path";
+import { join } from "node:path";
 import { test } from "vitest";
 
-import { copyRepository, shell, USER_ENV } from "../support/programs/package.ts";
+import { copyRepository, shell } from "../support/programs/package.ts";
 import { expectFirstWebhook } from "../support/deliveries/first-webhook.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { read } from "./files.ts";
@@ -13,7 +13,6 @@ test("the Procfile serves after the steps of a Node.js buildpack", { timeout: IN
   await copyRepository(folder.path);
   const env = {
     NODE_ENV: "production",
-    PATH: `${dirname(process.execPath)}${delimiter}${USER_ENV["PATH"]}`,
     npm_config_prefer_offline: "true",
     npm_config_audit: "false",
   };

@@ -27,8 +27,7 @@ let clone: string;
 /** Creates a minimal clone: the installer and a lockfile without dependencies. */
 beforeEach(() => {
   clone = mkdtempSync(join(tmpdir(), "weir-clone-"));
-  for (const path of ["dev/install.mjs", "dev/after-install.mjs", "lib/runtime/versions"])
-    cpSync(join(root, path), join(clone, path), { recursive: true });
+  cpSync(join(root, "dev/install.mjs"), join(clone, "dev/install.mjs"));
   lock("1.0.0");
 });
 
@@ -36,10 +35,7 @@ afterEach(() => rmSync(clone, { recursive: true }));
 
 function lock(version: string, more: object = {}, packages: Readonly<Record<string, object>> = {}): void {
   const manifest = { name: "clone", version, ...more };
-  writeFileSync(
-    join(clone, "package.json"),
-    JSON.stringify({ ...manifest, imports: { "#runtime/*": "./lib/runtime/*" } }),
-  );
+  writeFileSync(join(clone, "package.json"), JSON.stringify(manifest));
   const lockfile = {
     ...manifest,
     lockfileVersion: 3,
@@ -50,8 +46,8 @@ function lock(version: string, more: object = {}, packages: Readonly<Record<stri
 }
 
 /**
- * Starts an entry point that installs what is missing and then runs this script on the chosen Node.js. The entry point
- * itself runs `setup` in between.
+ * Starts an entry point that installs what is missing and then runs this script. The entry point itself runs
+ * `setup` in between.
  */
 function startEntry(
   script: string,
@@ -66,9 +62,9 @@ function startEntry(
   writeFileSync(
     entry,
     `import { prepare, run } from "./install.mjs";
-     const node = await prepare();
+     await prepare();
     ${setup}
-    process.exitCode = await run(node, ["-e", ${JSON.stringify(script)}]);`,
+    process.exitCode = await run(process.execPath, ["-e", ${JSON.stringify(script)}]);`,
   );
   const child = spawn(process.execPath, [entry], { env: environment(), stdio: ["ignore", "pipe", "pipe"] });
   const output = { stdout: "", stderr: "" };
@@ -156,91 +152,6 @@ describe("installation before a command", { timeout: TIMEOUT_MS }, () => {
     expect(stdout).toContain("began");
     expect(stderr).toMatch(/^npm could not install node_modules\/tool, .* delete node_modules .*$/m);
     expect((await startEntry("").ended).stderr).not.toContain(INSTALLING);
-  });
-
-  it("is repeated on the pinned Node.js, on which npm skips fewer packages", async () => {
-    const newer = "data:text/javascript,Object.defineProperty(process,'version',{value:'v999.0.0'})";
-    mkdirSync(join(clone, "pinned", "bin"), { recursive: true });
-    mkdirSync(join(clone, "tool"));
-    writeFileSync(
-      join(clone, "pinned", "bin", "node"),
-      `#!/bin/sh\nexec "${process.execPath}" --import "${newer}" "$@"\n`,
-      { mode: 0o755 },
-    );
-    // Like npm 10, leave the link missing.
-    writeFileSync(join(clone, ".npmrc"), "bin-links=false");
-    const forHere = { version: "1.0.0", optional: true, os: [process.platform] };
-    const pinned = { ...forHere, name: "pinned", bin: { node: "bin/node" } };
-    const tool = { ...forHere, name: "tool", engines: { node: ">=999" } };
-    for (const each of [pinned, tool])
-      writeFileSync(join(clone, each.name, "package.json"), JSON.stringify(each));
-    lock(
-      "1.0.0",
-      { optionalDependencies: { pinned: "file:pinned", tool: "file:tool" } },
-      {
-        pinned,
-        tool,
-        "node_modules/pinned": { ...forHere, resolved: "pinned", link: true },
-        "node_modules/tool": { ...forHere, resolved: "tool", link: true },
-      },
-    );
-    expect((await startEntry("").ended).stderr).not.toContain("could not");
-    expect(existsSync(join(clone, "node_modules", "tool"))).toBe(true);
-  });
-});
-
-describe("on a system without libatomic", { timeout: TIMEOUT_MS }, () => {
-  const name = `node-${process.platform}-${process.arch}`;
-  const shell = (command: string) =>
-    spawnSync(command, { cwd: clone, env: environment(), shell: true, encoding: "utf8" });
-
-  beforeEach(() => {
-    const forHere = { version: "1.0.0", optional: true, os: [process.platform] };
-    const pinned = { ...forHere, name, bin: { node: "bin/node" } };
-    const database = {
-      ...forHere,
-      name: "database",
-      hasInstallScript: true,
-      scripts: { postinstall: "node -e 0" },
-    };
-    const loaderError =
-      "node: error while loading shared libraries: libatomic.so.1: cannot open shared object file";
-    const optionalDependencies: Record<string, string> = {};
-    const packages: Record<string, object> = {};
-    mkdirSync(join(clone, "package/bin"), { recursive: true });
-    writeFileSync(join(clone, "package/bin/node"), `#!/bin/sh\necho "${loaderError}" >&2\nexit 127\n`, {
-      mode: 0o755,
-    });
-    for (const each of [pinned, database]) {
-      writeFileSync(join(clone, "package/package.json"), JSON.stringify(each));
-      shell(`tar -czf ${each.name}.tgz package`);
-      const resolved = `file:${each.name}.tgz`;
-      optionalDependencies[each.name] = resolved;
-      packages[`node_modules/${each.name}`] = { ...each, resolved };
-    }
-    const { postprepare } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).scripts;
-    lock("1.0.0", { optionalDependencies, scripts: { postprepare, other: "node --version" } }, packages);
-  });
-
-  it("the command and later npm scripts run on the user's Node.js, and no package is missing", async () => {
-    expect(await startEntry("process.exit(7)").ended).toMatchObject({ code: 7 });
-    expect(existsSync(join(clone, "node_modules/database"))).toBe(true);
-    expect(shell("npm run --silent other").stdout).toBe(`${process.version}\n`);
-  });
-
-  it("npm scripts run after a plain npm ci", () => {
-    expect(shell("npm ci --silent && npm run --silent other").stdout).toBe(`${process.version}\n`);
-  });
-
-  it("one line names the package to install if the user's Node.js is too old", () => {
-    writeFileSync(
-      join(clone, "old.mjs"),
-      `Object.defineProperty(process.versions, "node", { value: "20.20.2" });
-       await (await import("./dev/install.mjs")).prepare();`,
-    );
-    const { status, stderr } = shell("node old.mjs");
-    expect(stderr).toMatch(/\nNode\.js 20\.20\.2 is too old .* Install the package libatomic1 .*\n$/);
-    expect(status).toBe(1);
   });
 });
 

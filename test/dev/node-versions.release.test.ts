@@ -1,6 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { createHash } from "node:crypto";
-import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { Code, createClient, type Transport } from "@connectrpc/connect";
@@ -15,120 +14,71 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 
 import { Health } from "#gen/health/v1/health_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
-import { OLDEST_SAFE } from "#runtime/versions/safe.mjs";
+import { OLDEST_SAFE } from "#runtime/versions/safe.ts";
 
 import { runCli } from "../support/cli/status.ts";
-import { createProject, nodePackage } from "../support/sdk/installed.ts";
+import { createProject } from "../support/sdk/installed.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { createTenantClients } from "../support/tenants.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 
-const TOO_OLD = "20.20.2";
-/** Its line gets no fixes any more. */
-const ABANDONED = "25.9.0";
+/** The releases of Ubuntu 22.04 and Debian 12, and the last line before the required one. */
+const TOO_OLD = ["12.22.12", "18.20.4", "25.9.0"];
 const VULNERABLE = "26.10.0";
-/** The oldest Node.js that Weir prefers to its own. */
 const SAFE = OLDEST_SAFE["Node.js"][0]!;
-const NEWEST = process.versions.node;
-/** Like a binary for glibc on Alpine. */
-const BROKEN = "broken";
 
 const stack = new AsyncDisposableStack();
-let nodes: Record<string, string>;
+/** The path of each Node.js, by its version. */
+const nodes: Record<string, string> = {};
 beforeAll(async () => {
   const project = stack.use(createProject());
-  const versions = [TOO_OLD, ABANDONED, VULNERABLE, SAFE];
+  const versions = [...TOO_OLD, VULNERABLE, SAFE];
   await project.install(versions.map(nodePackage));
   const folder = realpathSync(project.folder);
-  writeFileSync(join(folder, BROKEN), "#!/no/such/loader\n", { mode: 0o755 });
-  nodes = { [NEWEST]: process.execPath, [BROKEN]: join(folder, BROKEN) };
-  for (const each of versions) nodes[each] = join(folder, `node_modules/node${parseInt(each)}/bin/node`);
+  for (const each of versions) nodes[each] = join(folder, `node_modules/node-${each}/bin/node`);
 }, INSTALL_MS);
 afterAll(() => stack.disposeAsync());
 
-/** Creates an installed clone with the real entry points, in which Weir only prints the version of its Node.js. */
-function createClone(bundled: string | undefined): string {
-  const clone = mkdtempSync(join(tmpdir(), "weir-clone-"));
-  onTestFinished(() => rmSync(clone, { recursive: true }));
-  for (const path of [
-    "package.json",
-    "cli/weir.mjs",
-    "dev/start.mjs",
-    "dev/install.mjs",
-    "dev/require-posix.mjs",
-    "lib/runtime/versions",
-  ])
-    cpSync(join(ROOT, path), join(clone, path), { recursive: true });
-  const lock = '{"packages": {}}';
-  const files = {
-    "package-lock.json": lock,
-    "node_modules/.weir-installed": createHash("sha256").update(lock).digest("hex"),
-    "node_modules/commander/index.js": "",
-    "cli/main.ts": "export const main = () => console.log(process.versions.node, ...process.execArgv);",
-    "dev/start.ts": "console.log(process.versions.node);",
-  };
-  const parentOf = (path: string): unknown => mkdirSync(dirname(join(clone, path)), { recursive: true });
-  for (const [path, text] of Object.entries(files)) {
-    parentOf(path);
-    writeFileSync(join(clone, path), text);
-  }
-  if (bundled === undefined) return clone;
-  const path = `node_modules/node-${process.platform}-${process.arch}/bin/node`;
-  // With a broken link in .bin, no npm script can run.
-  for (const link of bundled === BROKEN ? [path] : [path, "node_modules/.bin/node"]) {
-    parentOf(link);
-    symlinkSync(nodes[bundled]!, join(clone, link));
-  }
-  return clone;
+/** Returns the package that installs this Node.js as `node_modules/node-VERSION/bin/node`. */
+function nodePackage(version: string): string {
+  return `node-${version}@npm:node-linux-${process.arch}@${version}`;
 }
 
-/** Runs a command as a user who has installed this Node.js. */
-function runAsUser(own: string, clone: string, command: string) {
-  const env = { HOME: process.env["HOME"], PATH: `${dirname(nodes[own]!)}:${process.env["PATH"]}` };
-  return spawnSync(command, { cwd: clone, env, shell: true, encoding: "utf8", timeout: 60_000 });
-}
-
-describe("npm start and weir choose the same Node.js", () => {
-  const COMMANDS = ["npm start --silent", "cli/weir.mjs", "npm run --silent weir"];
-
-  test.for([
-    ["the user's safe one over the bundled one", SAFE, NEWEST, SAFE],
-    ["the user's patch over a vulnerable bundled one", NEWEST, VULNERABLE, NEWEST],
-    ["the bundled one over the user's vulnerable one", VULNERABLE, SAFE, SAFE],
-    ["the bundled one over one that is too old", TOO_OLD, NEWEST, NEWEST],
-    ["the user's if neither is safe, since it may have more fixes", ABANDONED, VULNERABLE, ABANDONED],
-    ["a vulnerable bundled one over one that is too old", TOO_OLD, VULNERABLE, VULNERABLE],
-    ["the user's vulnerable one if none is bundled", ABANDONED, undefined, ABANDONED],
-    ["the user's vulnerable one if the bundled one cannot run", ABANDONED, BROKEN, ABANDONED],
-  ] as const)("%s", ([, own, bundled, chosen]) => {
-    const clone = createClone(bundled);
-    const runs = COMMANDS.map((command) => runAsUser(own, clone, command));
-    expect(runs).toMatchObject(COMMANDS.map(() => ({ stdout: `${chosen}\n`, status: 0 })));
-  });
-
-  test.for([
-    ["is not installed", undefined],
-    ["cannot run on this system", BROKEN],
-  ])("they say what to install if the user's is too old and the bundled one %s", ([cause, bundled]) => {
-    const clone = createClone(bundled);
-    for (const command of COMMANDS) {
-      const { status, stderr } = runAsUser(TOO_OLD, clone, command);
-      expect(stderr).toMatch(new RegExp(`^Node.js 20.* ${cause}.* Install Node.js 26.*\\n$`));
-      expect(status).toBeGreaterThan(0);
+test.for(TOO_OLD)(
+  "on Node.js %s, weir and every npm script print one line that says what to install",
+  (version) => {
+    // Only the checks are copied, so a script that went on would fail with another message.
+    const clone = mkdtempSync(join(tmpdir(), "weir-clone-"));
+    onTestFinished(() => rmSync(clone, { recursive: true }));
+    for (const path of [
+      "cli/weir.mjs",
+      "dev/after-install.mjs",
+      "dev/require-platform.mjs",
+      "lib/runtime/versions",
+    ])
+      cpSync(join(ROOT, path), join(clone, path), { recursive: true });
+    const { scripts, engines } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
+    const startingNode = Object.values<string>(scripts).filter((script) => /\bnode /.test(script));
+    expect(startingNode).toEqual(expect.arrayContaining([scripts.start, scripts.test]));
+    const required = engines.node.replace(">=", "");
+    const env = { PATH: dirname(nodes[version]!) };
+    for (const command of ["cli/weir.mjs --version", ...startingNode]) {
+      const { status, stdout, stderr } = spawnSync(command, {
+        cwd: clone,
+        env,
+        shell: true,
+        encoding: "utf8",
+      });
+      expect({ command, status, output: stdout + stderr }).toEqual({
+        command,
+        status: 2,
+        output: `Node.js ${version} is too old for Weir. Install Node.js ${required} or newer from https://nodejs.org.\n`,
+      });
     }
-  });
-
-  test("the flags of Node.js survive the switch", () => {
-    const { stdout } = runAsUser(
-      VULNERABLE,
-      createClone(NEWEST),
-      "node --max-old-space-size=99 cli/weir.mjs",
-    );
-    expect(stdout).toBe(`${NEWEST} --max-old-space-size=99\n`);
-  });
-});
+  },
+);
 
 type Compression = typeof compressionGzip;
 

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { delimiter, dirname, join } from "node:path";
+import { delimiter, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { isServing } from "../../dev/launcher/http-probe.ts";
@@ -19,9 +19,7 @@ import { expectStarter } from "./starter.ts";
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
 const [repository, project] = [join(folder, "repository"), join(folder, "git")];
 const MANUAL = readFileSync(join(ROOT, "docs/reference/platforms.md"), "utf8");
-// As in a container, the system's Node.js must be new enough. npm 12 needs that too.
-const PATH = `${dirname(process.execPath)}${delimiter}${USER_ENV["PATH"]}`;
-const NPM_12 = { PATH: `${join(folder, "npm/node_modules/.bin")}${delimiter}${PATH}` };
+const NPM_12 = { PATH: `${join(folder, "npm/node_modules/.bin")}${delimiter}${USER_ENV["PATH"]}` };
 
 /** Runs the command in a row of the manual's table, with more options at its end, in a new, empty project. */
 async function follow(row: string, options: string, cwd: string, env: NodeJS.ProcessEnv): Promise<void> {
@@ -44,7 +42,7 @@ beforeAll(async () => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }), INSTALL_MS);
 
-describe("the package, installed from a git URL without the bundled PostgreSQL and Node.js", () => {
+describe("the package, installed from a git URL without the bundled PostgreSQL", () => {
   it("runs each process on existing services, and stops on SIGTERM", { timeout: START_MS * 2 }, async () => {
     const database = await createEmptyDatabase();
     const [name, port] = [`test.package.${randomUUID()}`, String(await freePort())];
@@ -54,7 +52,6 @@ describe("the package, installed from a git URL without the bundled PostgreSQL a
       await deleteTopics(kafkaBrokers(), Object.values(topics));
     });
     const env = {
-      PATH,
       ...topics,
       WEIR_TOPIC_DELIVERY_RESULTS: "off",
       WEIR_TOPIC_DELIVERY_DEAD_LETTERS: "off",
@@ -71,7 +68,6 @@ describe("the package, installed from a git URL without the bundled PostgreSQL a
     await shell(project, `${WEIR} migrate`, env);
     const [server, workers] = [await start(project, "server", env), await start(project, "workers", env)];
     const client = {
-      PATH,
       WEIR_URL: `http://127.0.0.1:${port}`,
       WEIR_TOKEN: await shell(project, `${WEIR} token`, env),
     };
@@ -85,7 +81,7 @@ describe("the package, installed from a git URL without the bundled PostgreSQL a
   });
 
   it("passes on a process's exit code, and names commands as they are installed", async () => {
-    await expect(shell(project, `${WEIR} server`, { PATH })).rejects.toMatchObject({
+    await expect(shell(project, `${WEIR} server`)).rejects.toMatchObject({
       code: 1,
       stderr: expect.stringContaining("`weir config` lists all settings") as string,
     });
@@ -94,7 +90,7 @@ describe("the package, installed from a git URL without the bundled PostgreSQL a
 
 it.for([
   ["npm 12", NPM_12],
-  ["the system's npm and Node.js", {}],
+  ["the system's npm", {}],
 ] as const)("installs globally from a git URL with %s", { timeout: INSTALL_MS }, async ([, env]) => {
   const cwd = join(folder, randomUUID());
   await follow("Install globally from a git URL", "--prefix global", cwd, env);

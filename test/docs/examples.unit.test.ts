@@ -107,7 +107,3 @@ test("every setting in the manual exists", () => {
 test("the manual never has npx fetch the unrelated packages weir and buf", () => {
   expect(MANUAL.filter((page) => /\bnpx (weir|buf)\b/.test(read(page)))).toEqual([]);
 });
-
-test("the manual runs TypeScript only through npm scripts, because the reader's own Node.js may be 20", () => {
-  expect(MANUAL.filter((page) => /\bnode .*\.ts\b/.test(codeOf(page)))).toEqual([]);
-});

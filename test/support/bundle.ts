@@ -31,7 +31,7 @@ const BUNDLED = {
   keys: "server/keys/local.ts",
 };
 
-/** What cli/weir.mjs does on the pinned Node.js. */
+/** What cli/weir.mjs does after its checks. */
 const WEIR = 'process.exitCode = await load("./cli.cjs").main(process.argv.slice(2));';
 
 /** CommonJS has no top-level `await`, so this moves what follows a script's imports into a function. */

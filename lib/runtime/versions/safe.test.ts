@@ -1,14 +1,11 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
-import { OLDEST_SAFE, requiredUpgrade } from "./safe.mjs";
+import { OLDEST_SAFE, requiredUpgrade } from "./safe.ts";
 
 const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
 
 test.for([
-  ["Node.js", "24.2.0", 24],
-  ["Node.js", "24.22.3", 24],
-  ["Node.js", "25.9.0", 26],
   ["Node.js", "26.9.0", 26],
   ["Node.js", "26.14.0", 26],
   ["PostgreSQL", "16.9", 16],
@@ -20,7 +17,7 @@ test.for([
 });
 
 test.for([
-  ["Node.js", "24.100.0"],
+  ["Node.js", "26.100.0"],
   ["Node.js", "100.0.0"],
   ["PostgreSQL", "18.100"],
   ["PostgreSQL", "100.0"],

@@ -1,4 +1,4 @@
-import { requiredUpgrade } from "./safe.mjs";
+import { requiredUpgrade } from "./safe.ts";
 
 /** What is wrong with a Node.js, and what to do about it. Both are complete sentences. */
 export interface UnsafeNode {

@@ -7,7 +7,7 @@ import { listFiles } from "../repository.ts";
 
 export const ROOT: string = join(import.meta.dirname, "../../..");
 
-/** A user's environment: no settings of Weir or npm's scripts, and the system's Node.js instead of the pinned one. */
+/** A user's environment: no settings of Weir or npm's scripts, and none of this checkout's programs. */
 export const USER_ENV: NodeJS.ProcessEnv = {
   ...Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(WEIR_|npm_|NODE_ENV$)/.test(name)),

@@ -16,7 +16,7 @@ export interface ScratchProject extends Disposable {
   write(name: string, content: string): void;
   /** Runs `npm install`, without the packages' scripts. */
   install(packages: readonly string[]): Promise<string>;
-  /** Runs a program in the project, with the pinned Node.js first on the PATH. Rejects with its output if it fails. */
+  /** Runs a program in the project, with this checkout's programs first on the PATH. Rejects with its output if it fails. */
   run(command: string, args: readonly string[], env?: Readonly<Record<string, string>>): Promise<string>;
 }
 
@@ -28,12 +28,6 @@ export interface PackedSdk {
 }
 
 export const JEST = "jest@30.5.2";
-
-/** Returns the package that installs this Node.js as `node_modules/nodeMAJOR/bin/node`. */
-export function nodePackage(version: string): string {
-  const platform = `${process.platform}-${process.arch}`;
-  return `node${parseInt(version)}@npm:node-${platform === "darwin-arm64" ? "bin-" : ""}${platform}@${version}`;
-}
 
 /** Creates a copy of project/, with nothing installed. */
 export function createProject(): ScratchProject {
