@@ -1,4 +1,5 @@
-import { cpSync, globSync, mkdirSync, mkdtempDisposableSync, rmSync, symlinkSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { chmodSync, cpSync, globSync, mkdirSync, mkdtempDisposableSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { expect, test } from "vitest";
@@ -19,7 +20,7 @@ interface Stage {
   entryPoint?: string;
 }
 
-/** Like the base image, a stage has the pinned Node.js in /usr/local/bin. */
+/** Like the base image, a stage has Node.js in /usr/local/bin. */
 function createStage(root: string): Stage {
   const bin = join(root, "usr/local/bin");
   mkdirSync(bin, { recursive: true });
@@ -69,9 +70,18 @@ test("the Dockerfile's commands make an installation that serves", { timeout: IN
   await copyRepository(context);
   for (const ignored of globSync(read("Dockerfile.dockerignore").trim().split("\n"), { cwd: context }))
     rmSync(join(context, ignored), { recursive: true, force: true });
+  // As in a clone that was made under umask 027. COPY keeps these modes, and makes root the owner.
+  await shell(context, "chmod -R g-w,o-rwx .");
   const { cwd, env, entryPoint } = await build(folder.path);
   rmSync(join(folder.path, "build"), { recursive: true });
   expect(globSync("app/node_modules/{pg,typescript,@typescript}", { cwd })).toEqual(["app/node_modules/pg"]);
+  if (process.getuid?.() === 0) {
+    chmodSync(folder.path, 0o755);
+    const asImageUser = { cwd, env, uid: 1000, gid: 1000, shell: true, encoding: "utf8" } as const;
+    expect(spawnSync(`${entryPoint} config`, asImageUser)).toMatchObject({ status: 0, stderr: "" });
+  }
+  const closedToOthers = "! -perm -o=r -o -perm -u=x ! -perm -o=x";
+  expect(await shell(cwd, `find app ! -type l \\( ${closedToOthers} \\) | head`)).toBe("");
   // The flag comes before the setting.
   const serve = `${entryPoint} serve --port "$PORT"`;
   await expectFirstWebhook({ cwd, weir: entryPoint!, serve, env: { ...env, WEIR_PORT: "0" } });
