@@ -1,4 +1,4 @@
-// These globals exist in Node.js 20+ and browsers, but not in the type libraries that core is compiled with.
+// These globals exist in Node.js and browsers, but not in the type libraries that core is compiled with.
 declare const TextEncoder: new () => {
   encode(text: string): Uint8Array;
   encodeInto(text: string, into: Uint8Array): { readonly read: number; readonly written: number };
