@@ -108,10 +108,7 @@ function explain(error: ConnectError, { reason, message, violations }: WeirError
   if (problems.length > 0)
     return new StatsError("INVALID_QUERY", problems.map(({ description }) => description).join(" "));
   if (LIMIT_REASONS.includes(reason ?? "")) return new StatsError("TOO_MANY_GROUPS", message);
-  if (reason !== "UNIMPLEMENTED") return error;
-  const advice =
-    "The server cannot aggregate events, because it runs Weir 0.12 or earlier. Upgrade the server.";
-  return Object.assign(new ConnectError(advice, error.code, error.metadata), { details: error.details });
+  return error;
 }
 
 function toStats(

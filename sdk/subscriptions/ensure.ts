@@ -90,11 +90,11 @@ async function reconcile(
     stored = await service.getSubscription({ name }, call);
   } catch (error) {
     if (weirErrorOf(error)?.reason !== "SUBSCRIPTION_NOT_FOUND") throw error;
-    return await createChecked(service, declaration, call);
+    return await service.createSubscription(request, call);
   }
   const subscription = stored.subscription!;
   const paths = findDifferences(declaration, subscription);
-  if (paths.length === 0) return stored;
+  if (paths.length === 0) return { subscription, warnings: [] };
   if (paths.includes("pull"))
     throw refusal(`${name} exists, but is not a pull subscription. Choose another id.`);
   const fixed = paths.filter((path) => IMMUTABLE.includes(path)).join(" and ");
@@ -109,27 +109,10 @@ async function reconcile(
     );
   if (!update) {
     const warning = `These fields differ from the declaration, and were not changed: ${paths.join(", ")}. To change them, call ensureSubscription with { update: true } in your deploy step.`;
-    return { subscription, warnings: [warning, ...stored.warnings] };
+    return { subscription, warnings: [warning] };
   }
   const changes = { ...request.subscription!, name, etag: subscription.etag };
   return await service.updateSubscription({ subscription: changes, updateMask: { paths } }, call);
-}
-
-/** An older server rejects an unknown field in an update mask, but ignores it in a creation. A dry run shows that. */
-async function createChecked(
-  service: Service,
-  declaration: Declaration,
-  call: CallOptions,
-): Promise<Outcome> {
-  const { name, request } = declaration;
-  const planned = (await service.createSubscription({ ...request, validateOnly: true }, call)).subscription!;
-  const ignored = findDifferences(declaration, planned);
-  if (request.startTime && !planned.health?.catchUp) ignored.push("start_time");
-  if (ignored.length > 0)
-    throw refusal(
-      `${name} was not created, because this server would ignore ${ignored.join(", ")}. Upgrade Weir first.`,
-    );
-  return await service.createSubscription(request, call);
 }
 
 function refusal(message: string): ConnectError {

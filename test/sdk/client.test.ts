@@ -1,4 +1,3 @@
-import { createConnectTransport } from "@connectrpc/connect-web";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { randomBytes, randomUUID } from "node:crypto";
 import { createServer } from "node:http";
@@ -6,10 +5,10 @@ import { once } from "node:events";
 import { type AddressInfo } from "node:net";
 import { setImmediate as immediate } from "node:timers/promises";
 
-import { Code, type Interceptor } from "@connectrpc/connect";
+import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 
-import { type CreateSubscriptionRequest, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 
 import { createWeirClient as createFetchClient, type SubscriptionSettings } from "../../sdk/index.ts";
 import {
@@ -393,14 +392,14 @@ describe("ensureSubscription", () => {
     let calls = 0;
     const losingFetch: typeof fetch = async (...args) => {
       const response = await fetch(...args);
-      // The third call is the creation, after the read and the dry run.
-      return ++calls === 3 ? new Response(null, { status: 502 }) : response;
+      // The second call is the creation, after the read.
+      return ++calls === 2 ? new Response(null, { status: 502 }) : response;
     };
     const { baseUrl } = weir;
     expect(await connect({ baseUrl, fetch: losingFetch }).ensureSubscription(id, { filter })).toMatchObject({
       filter,
     });
-    expect(calls).toBe(4);
+    expect(calls).toBe(3);
 
     const down = connect({ baseUrl, fetch: async () => new Response(null, { status: 503 }) });
     await expect(down.ensureSubscription(id, {}, { retryForMs: 50 })).rejects.toMatchObject({
@@ -409,23 +408,6 @@ describe("ensureSubscription", () => {
     await expect(down.ensureSubscription(id, {}, { signal: AbortSignal.timeout(50) })).rejects.toMatchObject({
       name: "TimeoutError",
     });
-  });
-
-  test("it creates nothing if the server ignores a field", async () => {
-    const ignoreDelay: Interceptor = (next) => (request) => {
-      const message = structuredClone(request.message) as Partial<CreateSubscriptionRequest>;
-      delete message.subscription?.delay;
-      return next({ ...request, message } as typeof request);
-    };
-    const older = connect({
-      transport: createConnectTransport({ baseUrl: weir.baseUrl, interceptors: [ignoreDelay] }),
-    });
-    await expect(older.ensureSubscription(id, { filter, delay: { seconds: 60n } })).rejects.toThrow(
-      "would ignore delay. Upgrade Weir",
-    );
-    await expect(client.subscriptions.getSubscription({ name: `subscriptions/${id}` })).rejects.toMatchObject(
-      { code: Code.NotFound },
-    );
   });
 
   test.each([

@@ -3,10 +3,9 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
-from conftest import Answer, Forward, Proxy, async_client, lose_response, respond
+from conftest import Proxy, async_client, lose_response, respond
 
 import weir
-from weir.gen.weir.v1.subscription_pb import CreateSubscriptionRequest
 
 
 def test_ten_replicas_create_one_subscription(source: str, caplog: pytest.LogCaptureFixture) -> None:
@@ -69,23 +68,9 @@ def test_it_retries_an_outage_and_a_lost_response(proxy: Proxy, source: str) -> 
     proxy.faults["GetSubscription"] += [respond(503), respond(503)]
     with pytest.raises(weir.WeirError, match="503"):
         proxy.client.ensure_subscription(source[1:], filter="id = none", retry_for=0)
-    proxy.faults["CreateSubscription"] += [lambda body, forward: forward(body), lose_response]
+    proxy.faults["CreateSubscription"] += [lose_response]
     assert proxy.client.ensure_subscription(source[1:], filter="id = none").filter == "id = none"
-    assert len(proxy.requests["CreateSubscription"]) == 2
-
-
-def test_it_creates_nothing_if_the_server_ignores_a_field(proxy: Proxy, source: str) -> None:
-    def ignore_delay(body: bytes, forward: Forward) -> Answer:
-        request: Any = CreateSubscriptionRequest.from_binary(body)
-        request.subscription.delay = None
-        return forward(request.to_binary())
-
-    proxy.faults["CreateSubscription"].append(ignore_delay)
-    with pytest.raises(weir.WeirError, match="would ignore delay"):
-        proxy.client.ensure_subscription(source[1:], delay=60)
-    assert all(
-        CreateSubscriptionRequest.from_binary(body).validate_only for body in proxy.requests["CreateSubscription"]
-    )
+    assert len(proxy.requests["CreateSubscription"]) == 1
 
 
 @pytest.mark.parametrize(

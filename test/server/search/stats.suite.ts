@@ -275,15 +275,6 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       await expect(tooLarge).rejects.toMatchObject({ name: "StatsError", reason: "TOO_MANY_GROUPS" });
     });
 
-    test("says what to do if the server lacks the method", async () => {
-      const old = createWeirClient({
-        baseUrl: weirOf().baseUrl,
-        token,
-        fetch: (url, init) => fetch((url as string).replace("AggregateEvents", "UnknownMethod"), init),
-      });
-      await expect(old.stats()).rejects.toThrow("Upgrade the server.");
-    });
-
     test("gives no result if it is stopped or its callback fails, and ends the call", async () => {
       const stop = new AbortController();
       const reason = new Error("Enough.");

@@ -74,14 +74,13 @@ class Declaration:
         # Inside a call, a value of the wrong type would look like an outage, and be retried.
         self.subscription.to_binary()
 
-    def create_request(self, *, validate_only: bool) -> CreateSubscriptionRequest:
+    def create_request(self) -> CreateSubscriptionRequest:
         *parent, _, subscription_id = self.name.split("/")
         return CreateSubscriptionRequest(
             parent="/".join(parent),
             subscription_id=subscription_id,
             subscription=self.subscription,
             start_time=self.start_time,
-            validate_only=validate_only,
         )
 
     def find_differences(self, actual: Subscription) -> list[str]:

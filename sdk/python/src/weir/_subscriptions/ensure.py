@@ -58,11 +58,13 @@ async def reconcile(service: SubscriptionServiceClient, declaration: Declaration
     except WeirError as error:
         if error.reason != "SUBSCRIPTION_NOT_FOUND":
             raise
-        return await create_checked(service, declaration)
+        with decoded_errors():
+            created = await service.create_subscription(declaration.create_request())
+        return created.subscription, created.warnings
     current = stored.subscription
     assert current is not None
     if not (paths := declaration.find_differences(current)):
-        return current, stored.warnings
+        return current, []
     if "pull" in paths:
         raise refusal(f"{declaration.name} exists, but is not a pull subscription. Choose another id.")
     if update is None and (fixed := " and ".join(path for path in paths if path in IMMUTABLE)):
@@ -79,8 +81,7 @@ async def reconcile(service: SubscriptionServiceClient, declaration: Declaration
     if not update:
         return current, [
             f"These fields differ from the declaration, and were not changed: {', '.join(paths)}. "
-            "To change them, call ensure_subscription with update=True in your deploy step.",
-            *stored.warnings,
+            "To change them, call ensure_subscription with update=True in your deploy step."
         ]
     changes = copy(declaration.subscription)
     changes.etag = current.etag
@@ -88,22 +89,6 @@ async def reconcile(service: SubscriptionServiceClient, declaration: Declaration
     with decoded_errors():
         updated = await service.update_subscription(request)
     return updated.subscription, updated.warnings
-
-
-async def create_checked(service: SubscriptionServiceClient, declaration: Declaration) -> Outcome:
-    """An older server rejects an unknown field in an update mask, but ignores it in a creation, so do a dry run."""
-    with decoded_errors():
-        planned = (await service.create_subscription(declaration.create_request(validate_only=True))).subscription
-    assert planned is not None
-    ignored = declaration.find_differences(planned)
-    if declaration.start_time is not None and planned.health is None:
-        ignored.append("start_time")
-    if ignored:
-        problem = f"{declaration.name} was not created, because this server would ignore {', '.join(ignored)}."
-        raise refusal(f"{problem} Upgrade Weir first.")
-    with decoded_errors():
-        created = await service.create_subscription(declaration.create_request(validate_only=False))
-    return created.subscription, created.warnings
 
 
 def refusal(message: str) -> WeirError:
