@@ -163,7 +163,6 @@ export function createRecordMethods(
         return {
           deliveries: deliveries.map((delivery) => ({ ...delivery, attempts: [] })),
           nextPageToken,
-          selectionApplied: query.selection !== undefined,
           ...(coverage && {
             keptSince: fromMicros(coverage.keptSince),
             filterSince: fromMicros(coverage.filterSince),

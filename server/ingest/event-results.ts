@@ -18,11 +18,7 @@ export function toEventResult(admitted: Admitted): EventResult {
 
 /** The response to a batch: one result per index. */
 export function toBatchResponse(admitted: readonly Admitted[]): BatchCreateEventsResponse {
-  return {
-    $typeName: "weir.v1.BatchCreateEventsResponse",
-    results: admitted.map(toEventResult),
-    warnings: [],
-  };
+  return { $typeName: "weir.v1.BatchCreateEventsResponse", results: admitted.map(toEventResult) };
 }
 
 /** The limits of a batch. */

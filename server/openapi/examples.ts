@@ -54,7 +54,6 @@ export const EXAMPLES: Readonly<Record<string, JsonObject>> = {
     mode: "RECOVERY_MODE_ALL",
   },
   CancelDeliveries: { subscription: SUBSCRIPTION, filter: FILTER },
-  StartRecovery: { subscription: SUBSCRIPTION, since: "2026-01-01T00:00:00Z", mode: "RECOVERY_MODE_FAILED" },
   AckDeliveries: LEASES,
   NackDeliveries: LEASES,
   RejectDeliveries: LEASES,

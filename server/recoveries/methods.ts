@@ -53,7 +53,6 @@ type Methods =
   | "recoverDeliveries"
   | "recoverSelectedDeliveries"
   | "cancelDeliveries"
-  | "startRecovery"
   | "getRecovery"
   | "listRecoveries"
   | "cancelRecovery";
@@ -198,7 +197,6 @@ export function createRecoveryMethods(
     recoverDeliveries: (request, context) => run(readRecover, request, context),
     recoverSelectedDeliveries: (request, context) => run(readRecoverSelected, request, context),
     cancelDeliveries: (request, context) => run(readCancel, request, context),
-    startRecovery: (request, context) => run(readRecover, request, context),
 
     async getRecovery({ name }, context) {
       const ref = readChildName(context, "recoveries", name);

@@ -7,7 +7,6 @@ import {
   type RecoverDeliveriesRequest,
   type RecoverSelectedDeliveriesRequest,
   RecoveryMode,
-  type StartRecoveryRequest,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { type RecoveryRange } from "#postgres/recoveries/store.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
@@ -29,10 +28,7 @@ export const EARLIEST: bigint = toMicrosWithin(-Infinity);
 const MODES = ["FAILED", "MISSING", "ALL", "UNDO_CANCEL"] as const;
 
 /** @throws ConnectError listing every violation in the request. */
-export function readRecover(
-  request: RecoverDeliveriesRequest | StartRecoveryRequest,
-  context: HandlerContext,
-): RecoveryRequest {
+export function readRecover(request: RecoverDeliveriesRequest, context: HandlerContext): RecoveryRequest {
   const fields = createRequestFields();
   const { ref, filter } = readTarget(request, context, fields);
   const byFailureTime = request.failedSince !== undefined;
@@ -50,13 +46,12 @@ export function readRecover(
       "failed_since",
       "Only RECOVERY_MODE_FAILED and RECOVERY_MODE_UNDO_CANCEL select by when a delivery ended. Set since instead.",
     );
-  const includesWaiting = "includeWaiting" in request && request.includeWaiting;
-  if (includesWaiting && mode !== "FAILED")
+  if (request.includeWaiting && mode !== "FAILED")
     fields.check("include_waiting", "Use it only with RECOVERY_MODE_FAILED.");
   fields.throwIfInvalid();
   const range = { mode: mode!, since: since!, until, byFailureTime, filter };
   // A recovery with a selection includes the retrying deliveries, and this selection leaves nothing out.
-  return { ref: ref!, range: includesWaiting ? { ...range, selection: {} } : range };
+  return { ref: ref!, range: request.includeWaiting ? { ...range, selection: {} } : range };
 }
 
 /** @throws ConnectError listing every violation in the request. */
@@ -96,7 +91,7 @@ export function readCancel(request: CancelDeliveriesRequest, context: HandlerCon
 
 /** A blank filter becomes "". That of a tenant's subscription has the tenant's limits, whoever calls. */
 function readTarget(
-  { subscription, filter = "" }: { readonly subscription: string; readonly filter?: string },
+  { subscription, filter }: { readonly subscription: string; readonly filter: string },
   context: HandlerContext,
   fields: RequestFields,
 ): { readonly ref: SubscriptionRef | undefined; readonly filter: string } {

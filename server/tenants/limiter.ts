@@ -71,7 +71,6 @@ const LONG_READS: ReadonlySet<DescMethod> = new Set([
   DeliveryService.method.summarizeDeliveries,
   DeliveryService.method.retrySelectedDeliveries,
   DeliveryService.method.recoverSelectedDeliveries,
-  DeliveryService.method.startRecovery,
   DeliveryService.method.recoverDeliveries,
   DeliveryService.method.cancelDeliveries,
   SubscriptionService.method.getSubscriptionStats,

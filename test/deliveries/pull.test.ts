@@ -69,7 +69,7 @@ describe("a pull subscription", () => {
     });
     expect(await queue.until("a", "DELIVERED")).toMatchObject({ attemptCount: 1, attempts: [{}] });
     await queue.publish("b");
-    expect(await waiting).toMatchObject({ deliveries: [{}], acceptsAcks: true, expiredAckIds: ["1-1"] });
+    expect(await waiting).toMatchObject({ deliveries: [{}], expiredAckIds: ["1-1"] });
   });
 
   it.each(["paused", "on hold"])(

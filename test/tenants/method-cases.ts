@@ -133,6 +133,5 @@ export const METHOD_CASES: Readonly<Record<string, MethodCase>> = {
   CancelRecovery: recovery,
   RecoverDeliveries: (r) => each("subscription", [r.queue, r.operatorQueue], { ...RECOVER, ...EVERY_TYPE }),
   CancelDeliveries: (r) => each("subscription", [r.queue, r.operatorQueue], EVERY_TYPE),
-  StartRecovery: (r) => each("subscription", [r.queue, r.operatorQueue], RECOVER),
   DeleteSubscription: subscription,
 };

@@ -91,8 +91,6 @@ export function createPullMethods(server: PullServer): Pick<ServiceImpl<typeof D
         mayKeepWait: pulled.mayKeepWait,
         waitKept: pulled.waitKept,
         ...(waitedMs !== undefined && { waited: durationFromMs(waitedMs) }),
-        acceptsAcks: true,
-        acceptsBackoff: true,
         expiredAckIds: without(request.ackIds, acknowledged),
         moreDue: nextDueMs === 0,
         rateLimited: nextDueMs > 0 && pulled.isRateLimited,

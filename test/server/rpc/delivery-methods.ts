@@ -111,7 +111,6 @@ export const DELIVERY_METHODS: Readonly<Record<string, MethodCase>> = {
     { subscription: QUEUE, all: true },
     { recovery: { dryRun: true, mode: "RECOVERY_MODE_CANCEL" } },
   ],
-  "weir.v1.DeliveryService/StartRecovery": [RANGE, { recovery: { dryRun: true, counts: {} } }],
   "weir.v1.DeliveryService/GetRecovery": [{ name: RECOVERY }, { recovery: { startedBy: "alice" } }],
   "weir.v1.DeliveryService/ListRecoveries": [{}, { recoveries: [{ name: RECOVERY }] }],
   "weir.v1.DeliveryService/CancelRecovery": [
