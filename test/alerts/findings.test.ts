@@ -52,14 +52,15 @@ test("a stuck catch-up is a problem, and a stopped one a warning for a day, or u
   expect(await judged()).toBe("");
   await run("update delivery.recovery set ended_at = now() - interval '23 h'");
   for (const backfill of [
-    "'MISSING', 'CANCELLED', 'epoch', null",
-    "'MISSING_FILTERED', 'COMPLETED', 'epoch', null",
-    "'MISSING', 'COMPLETED', '2020-01-01', null",
-    "'MISSING', 'COMPLETED', 'epoch', '2020-01-01'",
-    "'MISSING', 'COMPLETED', 'epoch', null",
+    "'MISSING', 'CANCELLED', 'epoch', null, '', null",
+    "'MISSING', 'COMPLETED', 'epoch', null, 'type = a', null",
+    `'ALL', 'COMPLETED', 'epoch', null, '', '{"consumer": "a"}'`,
+    "'MISSING', 'COMPLETED', '2020-01-01', null, '', null",
+    "'MISSING', 'COMPLETED', 'epoch', '2020-01-01', '', null",
+    "'MISSING', 'COMPLETED', 'epoch', null, '', null",
   ]) {
     expect(await judged()).toBe("warning CATCH_UP_STOPPED");
-    await run(`insert into delivery.recovery (subscription, started_by, ended_at, mode, state, since, until)
+    await run(`insert into delivery.recovery (subscription, started_by, ended_at, mode, state, since, until, filter, selection)
       values (${queue.key}, 'alice', now(), ${backfill})`);
   }
   expect(await judged()).toBe("");

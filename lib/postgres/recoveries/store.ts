@@ -122,6 +122,7 @@ export function listHaltedCatchUps(
   const hasLeftGap = sql`recovery.state = 'CANCELLED' and recovery.ended_at > now() - interval '24 h' and not exists (
     select from delivery.recovery as backfill
     where backfill.subscription = recovery.subscription and backfill.state = 'COMPLETED' and backfill.mode in ('MISSING', 'ALL')
+      and backfill.filter = '' and backfill.selection is null
       and backfill.since <= recovery.since and (backfill.until is null or backfill.until >= recovery.started_at))`;
   const isOwn = and(isNull(subscriptions.tenant), isNull(subscriptions.deletedAt));
   return selectViews(db, and(isOwn, recoveries.isCatchUp, sql`(${isStuck} or ${hasLeftGap})`), limit, signal);
