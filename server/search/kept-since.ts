@@ -23,7 +23,7 @@ export async function findKeptSince(
   const { removedBefore, expiredBefore } = await readExpiredTimes(database, signal);
   // Whether the expired time had events would tell a restricted reader about those of others.
   if (!seesAllEvents(visibility) && expiredBefore !== undefined) return BigInt(expiredBefore) * 1_000n;
-  // Weir 0.12 removes events without recording a time.
+  // Weir 0.12 and earlier removed events without recording a time.
   const { hasRemovedEvents, since } = await store.retained(topic, signal);
   const oldest = hasRemovedEvents ? (since ?? removedBefore ?? Date.now()) : undefined;
   const time = Math.max(removedBefore ?? -Infinity, oldest ?? -Infinity);

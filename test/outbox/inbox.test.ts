@@ -127,7 +127,7 @@ it("refuses a handler's own mark of the event that its inbox has marked, but not
 });
 
 it.runIf(hasHistory())(
-  "works with the schema of 0.12.0, and keeps its rows through either installer",
+  "works with the schema of 0.12.0, and keeps its rows through the upgrade",
   async () => {
     using released = await checkOutReleased(RELEASES["0.12.0"]);
     const old = await import(libraryFile(released.root, "core/outbox/install-sql.ts"));
@@ -144,13 +144,6 @@ it.runIf(hasHistory())(
       true,
       true,
     ]);
-    await shop.owner.query(old.OUTBOX_INSTALL_SQL);
-    expect([await consume("a", "2"), await consume("a", "3"), await isCurrent()]).toEqual([
-      false,
-      true,
-      false,
-    ]);
-    await shop.owner.query(OUTBOX_INSTALL_SQL);
     await expect(consume("b", "2")).rejects.toMatchObject({ reason: "NAME_IN_USE" });
   },
   60_000,

@@ -113,12 +113,12 @@ export function Skipped({ parts }: { readonly parts: readonly PartSummary[] }) {
 
 /** What a finding says, in full. Its last error comes from another system, and so stays plain text. */
 export function Advice({ finding }: { readonly finding: Finding }) {
-  const { detail, explanation, actions, lastError, since } = finding;
+  const { explanation, actions, lastError, since } = finding;
   return (
     <>
       {since && `Since ${formatTime(since, zone.get())}. `}
       {lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}
-      {withCode(actions.length === 0 ? detail : explanation)}
+      {withCode(explanation)}
       {actions.map((action) => (
         <Action key={action.command} action={action} />
       ))}

@@ -106,7 +106,7 @@ export function createRollUp(options: RollUpOptions): Job {
           groupedAt = startedAt;
           isIdle = false;
         }
-        // New events come first. An earlier version may build groups without payload columns at any time.
+        // New events come first. A backfill that has failed, or that another worker has left, continues after a rollup.
         if (grouped?.lag === 0 && (isBackfilling || rolledUpAt === startedAt))
           isBackfilling =
             (await attempt("adding payload columns", () => backfillPayloads(db, extensions))) ?? false;
