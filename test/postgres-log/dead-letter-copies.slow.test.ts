@@ -77,10 +77,7 @@ test("a copy that 0.12.0 has made is read, and is deleted when its dead letter i
   const name = suite.nameOf(await poison("kept"));
   await passDays(31);
   await applyRetention();
-  await sql(
-    suite.weir,
-    "update event_log.dead_letter_copy set row_recorded_at = default, written_at = now()",
-  );
+  await sql(suite.weir, "update event_log.dead_letter_copy set row_recorded_at = '-infinity'");
   const { deadLetter } = await api.getDeadLetter({ name });
   expect(Buffer.from(deadLetter!.record!.value!).toString()).toBe("kept");
   await api.resolveDeadLetters({ names: [name], dryRun: false });

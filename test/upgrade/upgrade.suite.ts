@@ -22,7 +22,16 @@ import { erasures, runningErasure } from "./stored/erasures.ts";
 import { backlog, causes, deadLetters, events, idempotencyKeys, resumeFile } from "./stored/events.ts";
 import { type After, type Kind } from "./stored/kind.ts";
 import { accounting, alerts } from "./stored/operations.ts";
-import { ages, delays, expectations, order, pulls, recoveries, runningRecovery } from "./stored/pulls.ts";
+import {
+  ages,
+  delays,
+  expectations,
+  filteredRecovery,
+  order,
+  pulls,
+  recoveries,
+  runningRecovery,
+} from "./stored/pulls.ts";
 import { rowGroups } from "./stored/row-groups.ts";
 import { credentials, disabledWebhook, extraSignature, queues, webhooks } from "./stored/webhooks.ts";
 
@@ -31,7 +40,7 @@ import { credentials, disabledWebhook, extraSignature, queues, webhooks } from "
 /** Written at the same time, while the release's workers run. */
 const FINISHED: readonly Kind[] = [
   [events, rowGroups, idempotencyKeys, causes, deadLetters, erasures],
-  [pulls, order, ages, delays, expectations, recoveries],
+  [pulls, order, ages, delays, expectations, recoveries, filteredRecovery],
   [webhooks, disabledWebhook, credentials, extraSignature, queues],
   [publishers, revokedKey, eventTypes, tenants, specialTenant, viewers, sources, accounting],
 ].flat();

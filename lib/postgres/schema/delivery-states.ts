@@ -58,8 +58,6 @@ const MAX_EARLIER_HOLDERS = 10;
 const END_LEASE = `leased_at = null,
   earlier_holders = (array_prepend(leased_by, array_remove(earlier_holders, leased_by)))[:${MAX_EARLIER_HOLDERS}]`;
 const RELEASE = `${END_LEASE}, due_at = ${notEarly("queued_at")}`;
-// Only Weir 0.12 reads `leased_by_at`. It shows no holder unless that equals `leased_at`.
-const NO_HOLDER = "leased_by = null, leased_by_at = null";
 const LEAVE_RUN = "nullif(suspicion, 'IN_RUN')";
 const UNCANCEL = "failure_reason = null, cancelled_at = null";
 const REOPEN = `state = 'PENDING', ${UNCANCEL}, schedule_start = attempt_count, due_at = ${notEarly("now()")}, finished_at = null,
@@ -99,14 +97,14 @@ export const CHANGE = {
     update(
       ids,
       `${IS.waiting} or ${IS.parked}`,
-      `leased_at = ${time}, due_at = ${leaseEnd(leaseMs)}, wait_id = null, leased_by = ${holder}, leased_by_at = ${time},
+      `leased_at = ${time}, due_at = ${leaseEnd(leaseMs)}, wait_id = null, leased_by = ${holder},
       suspicion = case when ${isInRun} then 'IN_RUN' else ${LEAVE_RUN} end`,
     ),
 
   /** Leases deliveries that this transaction has created. `table` has their `id`, and each one's `wait`, `holder` and `lease_ms`. */
   handOver: (table: string): string => `
     update delivery.delivery set leased_at = now(), due_at = ${leaseEnd(`${table}.lease_ms`)}, wait_id = ${table}.wait,
-      leased_by = ${table}.holder, leased_by_at = now()
+      leased_by = ${table}.holder
     from ${table} where ${isListedIn(table)} and ${unindexed(IS.waiting)}`,
 
   /** `skippedIds` are the deliveries in `ids` for which no handler ran. */
@@ -115,7 +113,7 @@ export const CHANGE = {
       ids,
       IS.leased,
       `state = 'DELIVERED', attempt_count = attempt_count + 1, failure_reason = null, suspicion = null, leased_at = null,
-      ${NO_HOLDER}, due_at = null, finished_at = clock_timestamp(),
+      leased_by = null, due_at = null, finished_at = clock_timestamp(),
       earlier_holders = case when id = any(${skippedIds}) then earlier_holders end`,
     ),
 
@@ -175,7 +173,7 @@ export const CHANGE = {
   applyTransitions: (rows: string): string => `
     with new as materialized (select * from ${rows})
     update delivery.delivery
-    set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null, ${NO_HOLDER},
+    set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null, leased_by = null,
       suspicion = case when new.delay_ms is not null then new.suspicion end,
       due_at = clock_timestamp() + new.delay_ms * interval '1 ms',
       finished_at = case when new.delay_ms is null then clock_timestamp() end

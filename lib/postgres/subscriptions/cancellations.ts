@@ -8,7 +8,7 @@ import { parseStoredFilter } from "#core/filter/parse.ts";
 import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
 import { INFINITE_MICROS, microsSql } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
-import { FILTERED, type LogEnds } from "../schema/tables/recoveries.ts";
+import { type LogEnds } from "../schema/tables/recoveries.ts";
 
 // A bulk cancellation works through a queue in batches. If a worker or a pull meets a delivery that is yet to be cancelled, it
 // neither attempts nor cancels it. So if the cancellation is stopped, the remaining deliveries are sent without any repair.
@@ -16,7 +16,7 @@ import { FILTERED, type LogEnds } from "../schema/tables/recoveries.ts";
 /** SQL: the id of the running recovery for which deliveries of the row `subscription` may have to wait, or null. */
 export const AWAITED_RECOVERY: string = `(
   select id from delivery.recovery where recovery.subscription = subscription.key and recovery.state = 'RUNNING'
-    and (mode in ('CANCEL', 'CANCEL${FILTERED}') or ordered and (is_catch_up or mode in ('UNDO_CANCEL', 'UNDO_CANCEL${FILTERED}'))))`;
+    and (mode = 'CANCEL' or ordered and (is_catch_up or mode = 'UNDO_CANCEL')))`;
 
 /** The start of a cancellation, in time and in the event log. The cancellation covers only what came before it. */
 export interface Cutoff {
@@ -56,7 +56,7 @@ export async function readCutoff(
 
 const CANCELLATION = `
 select filter, log_ends, ${microsSql("since")} as since, ${microsSql("until")} as until, ${microsSql("started_at")} as started_at
-from delivery.recovery where id = $1 and mode like 'CANCEL%'`;
+from delivery.recovery where id = $1 and mode = 'CANCEL'`;
 
 interface Row {
   readonly filter: string;

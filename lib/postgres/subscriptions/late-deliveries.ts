@@ -45,7 +45,7 @@ const MAX_RECOVERIES = 100;
 const HISTORY = `
   select
     greatest('-infinity', queue.resumed_at, (select max(coalesce(released_at, now())) from admin.restore),
-      max(active_until) filter (where is_catch_up or mode like 'UNDO%')) as restarted_at,
+      max(active_until) filter (where is_catch_up or mode = 'UNDO_CANCEL')) as restarted_at,
     range_agg(tstzrange(started_at, active_until, '[]')) filter (where retried + created + replayed > 0) as recovery_periods
   from (
     select *, greatest(started_at, updated_at, ended_at) as active_until from delivery.recovery

@@ -32,7 +32,6 @@ const NARROWED_BY: Readonly<Record<string, RegExp>> = {
   delivery_event_idx: /\(occurred_at/,
   delivery_state_idx: /\(state /,
   delivery_order_idx: /\(order_key /,
-  delivery_coalesce_idx: /\(coalesce_key /,
   delivery_latest_idx: /\(coalesce_key /,
   // Or the scan reads only the isolated deliveries.
   delivery_group_idx: /\(group_key |::integer = 1/,

@@ -175,7 +175,7 @@ test("after PostgreSQL is restored, lost deliveries are made again under the sam
   await webhook.until("lost", "DELIVERED");
   const before = await audit();
   await db.pool.query(`
-    update consumer.checkpoint as now set next_offset = old.next_offset, high_water = old.high_water, batches = old.batches
+    update consumer.checkpoint as now set next_offset = old.next_offset, high_water = old.high_water
     from public.checkpoint as old where old.partition = now.partition;
     delete from events.committed_offsets;
     insert into events.committed_offsets table public.committed;

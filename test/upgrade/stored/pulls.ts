@@ -172,6 +172,21 @@ export const recoveries: Kind = {
   read: (api) => readSubscriptions(api, "subscriptions/recovered"),
 };
 
+export const filteredRecovery: Kind = {
+  name: "a recovery with a filter",
+  since: "0.5.0",
+  async write({ api: old }) {
+    for (const id of ["wanted", "other"]) await store(old, "filtered", id);
+    await subscribe(old, "filtered", PULL);
+    const subscription = "subscriptions/filtered";
+    const since = timestampFromMs(Date.now() - 3_600_000);
+    const request = { subscription, since, mode: RecoveryMode.MISSING, filter: "id = wanted", dryRun: false };
+    await untilCompleted(old, (await old.deliveries.recoverDeliveries(request)).recovery!.name);
+    return async ({ api }) => expect(Object.keys(await pull(api, subscription))).toEqual(["wanted"]);
+  },
+  read: (api) => readSubscriptions(api, "subscriptions/filtered"),
+};
+
 export const runningRecovery: Kind = {
   name: "a recovery that has not finished",
   since: "0.2.0",

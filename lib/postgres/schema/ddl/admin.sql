@@ -553,8 +553,6 @@ CREATE INDEX viewer_key_tenant_idx ON admin.viewer_key USING btree (tenant);
 COMMENT ON INDEX admin.viewer_key_tenant_idx IS 'Finds a tenant''s keys, to sign a token or to revoke them.';
 COMMENT ON INDEX admin.worker_fault_pkey IS 'Finds a worker''s row to refresh or delete it.';
 
-CREATE TRIGGER guard_kafka_copies BEFORE UPDATE OF counts ON admin.erasure FOR EACH ROW WHEN (((current_setting('weir.feature_level'::text, true) = '32'::text) AND (((new.counts ->> 'unexaminedDeadLetters'::text))::bigint > ((old.counts ->> 'unexaminedDeadLetters'::text))::bigint))) EXECUTE FUNCTION event_log.guard_kafka_copies();
-
 CREATE TRIGGER require_version BEFORE UPDATE OF owner ON admin.erasure FOR EACH ROW WHEN ((new.owner IS NOT NULL)) EXECUTE FUNCTION delivery.require_version();
 
 ALTER TABLE ONLY admin.source_rejection

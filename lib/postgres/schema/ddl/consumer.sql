@@ -133,7 +133,6 @@ CREATE TABLE consumer.checkpoint (
     owner text NOT NULL,
     log_id text COLLATE pg_catalog."C",
     log_since timestamp with time zone DEFAULT '-infinity'::timestamp with time zone NOT NULL,
-    batches bigint DEFAULT 0 NOT NULL,
     last_record_offset bigint,
     last_record_checksum integer,
     CONSTRAINT checkpoint_high_water CHECK (((next_offset IS NULL) OR ((next_offset >= 0) AND (high_water IS NOT NULL) AND (high_water >= next_offset))))
@@ -148,7 +147,6 @@ COMMENT ON COLUMN consumer.checkpoint.records IS 'The number of records consumed
 COMMENT ON COLUMN consumer.checkpoint.owner IS 'The worker that last took over the partition.';
 COMMENT ON COLUMN consumer.checkpoint.log_id IS 'The id of the topic in the event log. If null, the next read sets it. If empty, the log ends below next_offset, and the partition is stopped until an operator acts.';
 COMMENT ON COLUMN consumer.checkpoint.log_since IS 'When reading the current log began. Older rows with the same offsets are from before the topic was recreated or truncated.';
-COMMENT ON COLUMN consumer.checkpoint.batches IS 'Unused, but Weir 0.12 names it in its statements.';
 COMMENT ON COLUMN consumer.checkpoint.last_record_offset IS 'The offset of the last record that the checkpoint has passed in this log. Null if it is not known.';
 COMMENT ON COLUMN consumer.checkpoint.last_record_checksum IS 'The checksum of that record. If the log has a different record there, it has gone backwards and reused its offsets.';
 
@@ -194,8 +192,7 @@ CREATE TABLE consumer.dead_letter (
     resolved_by text COLLATE pg_catalog."C",
     resolve_note text COLLATE pg_catalog."C",
     erased_at timestamp with time zone,
-    tenant text,
-    rewritten_at timestamp with time zone
+    tenant text
 )
 WITH (fillfactor='50');
 COMMENT ON TABLE consumer.dead_letter IS 'An index of the records that could not be stored. The dead-letter topic has their full content.';
@@ -217,7 +214,6 @@ COMMENT ON COLUMN consumer.dead_letter.first_offset IS 'With first_partition: th
 COMMENT ON COLUMN consumer.dead_letter.resolved_by IS 'The subject of the token that dismissed it. Null if it was superseded.';
 COMMENT ON COLUMN consumer.dead_letter.erased_at IS 'When it was erased. The row then only accounts for its offset, and is neither listed nor replayed.';
 COMMENT ON COLUMN consumer.dead_letter.tenant IS 'The tenant of a conflict. Erasing the event that it conflicts with clears it only if that has the same tenant.';
-COMMENT ON COLUMN consumer.dead_letter.rewritten_at IS 'Unused, but Weir 0.12 names it in its statements.';
 
 CREATE TABLE consumer.expired_range (
     log_since timestamp with time zone NOT NULL,
@@ -400,11 +396,9 @@ COMMENT ON COLUMN consumer.skip.kind IS 'NO_RECORD: control records or aborted t
 
 CREATE TABLE consumer.watermark (
     topic text NOT NULL,
-    stored_until timestamp with time zone NOT NULL,
-    verified_until timestamp with time zone
+    stored_until timestamp with time zone NOT NULL
 );
 COMMENT ON TABLE consumer.watermark IS 'Every record that the topic accepted before this time has been processed.';
-COMMENT ON COLUMN consumer.watermark.verified_until IS 'Unused, but Weir 0.12 names it in its statements.';
 
 ALTER TABLE ONLY consumer.checkpoint
     ADD CONSTRAINT checkpoint_pkey PRIMARY KEY (group_id, topic, partition);

@@ -267,7 +267,7 @@ COMMENT ON COLUMN delivery.delivery.wait_id IS 'The waiting pull to which storin
 COMMENT ON COLUMN delivery.delivery.overdue IS 'Why the last look for its event''s follow-up found none: NO_FOLLOW_UP or NO_VALUE. It means nothing once the delivery has finished.';
 COMMENT ON COLUMN delivery.delivery.postpone_count IS 'How often a consumer has postponed it. Weir 0.8 and earlier do not count.';
 COMMENT ON COLUMN delivery.delivery.leased_by IS 'Who pulled it: the name of the consumer, its version and its principal, with tabs between them.';
-COMMENT ON COLUMN delivery.delivery.leased_by_at IS 'The leased_at of that pull. Weir 0.12 shows who holds a lease only if the two times are equal.';
+COMMENT ON COLUMN delivery.delivery.leased_by_at IS 'Unused, but Weir 0.13 names it in its statements.';
 COMMENT ON COLUMN delivery.delivery.earlier_holders IS 'The latest values of leased_by whose leases ended without an attempt. Cleared when a handler succeeds.';
 
 ALTER TABLE delivery.delivery ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
@@ -423,7 +423,6 @@ CREATE TABLE delivery.recovery (
     ended_at timestamp with time zone,
     by_failure_time boolean DEFAULT false NOT NULL,
     replayed bigint DEFAULT 0 NOT NULL,
-    steps bigint DEFAULT 0 NOT NULL,
     filter text DEFAULT ''::text NOT NULL,
     cancelled bigint DEFAULT 0 NOT NULL,
     log_ends jsonb,
@@ -431,15 +430,13 @@ CREATE TABLE delivery.recovery (
     unstored bigint DEFAULT 0 NOT NULL,
     is_catch_up boolean DEFAULT false NOT NULL,
     selection jsonb,
-    CONSTRAINT recovery_mode_check CHECK ((mode ~ '^(FAILED|MISSING|ALL|CANCEL|UNDO_CANCEL)(_FILTERED)?$'::text)),
+    CONSTRAINT recovery_mode_check CHECK ((mode = ANY (ARRAY['FAILED'::text, 'MISSING'::text, 'ALL'::text, 'CANCEL'::text, 'UNDO_CANCEL'::text]))),
     CONSTRAINT recovery_state_check CHECK ((state = ANY (ARRAY['RUNNING'::text, 'COMPLETED'::text, 'CANCELLED'::text])))
 )
 WITH (fillfactor='50');
-COMMENT ON COLUMN delivery.recovery.mode IS 'Weir 0.12 and earlier append _FILTERED if it has a filter or a selection. Readers ignore that suffix.';
 COMMENT ON COLUMN delivery.recovery.cursor IS 'How far planning has read.';
 COMMENT ON COLUMN delivery.recovery.planned IS 'All its items are written, so queueing can begin.';
 COMMENT ON COLUMN delivery.recovery.by_failure_time IS 'since and until are times of failure, not event times.';
-COMMENT ON COLUMN delivery.recovery.steps IS 'Unused, but Weir 0.12 names it in its statements.';
 COMMENT ON COLUMN delivery.recovery.log_ends IS 'The end offsets of the event log when a cancellation started.';
 COMMENT ON COLUMN delivery.recovery.pass_started_at IS 'When a cancellation last began to read the queue from its front.';
 COMMENT ON COLUMN delivery.recovery.unstored IS 'How many records below log_ends were not stored at that time.';
@@ -512,14 +509,12 @@ COMMENT ON TABLE delivery.unsuccessful IS 'How the removed deliveries ended that
 CREATE TABLE delivery.worker (
     name text NOT NULL COLLATE pg_catalog."C",
     alive_until timestamp with time zone NOT NULL,
-    leases_on_demand boolean DEFAULT false NOT NULL,
     started_at timestamp with time zone DEFAULT now() NOT NULL,
     key_ids bytea[],
     clock_offset_ms double precision DEFAULT 0 NOT NULL
 )
 WITH (fillfactor='50');
 COMMENT ON TABLE delivery.worker IS 'The workers that have the deliver role.';
-COMMENT ON COLUMN delivery.worker.leases_on_demand IS 'Unused, but Weir 0.12 names it in its statements.';
 COMMENT ON COLUMN delivery.worker.started_at IS 'When the worker first announced itself.';
 COMMENT ON COLUMN delivery.worker.key_ids IS 'The ids of its WEIR_SECRET_KEYS. Encrypted secrets start with such an id.';
 COMMENT ON COLUMN delivery.worker.clock_offset_ms IS 'How far its clock is ahead of the database''s, or if negative behind. 0 unless that is enough to matter.';
@@ -595,9 +590,6 @@ COMMENT ON INDEX delivery.delivery_age_idx IS 'Finds the deliveries that have pa
 
 CREATE INDEX delivery_backlog_idx ON delivery.delivery USING btree (subscription, GREATEST(created_at, not_before), created_at, not_before) WHERE (num_nulls(finished_at) = 1);
 COMMENT ON INDEX delivery.delivery_backlog_idx IS 'Counts a backlog and finds its oldest deliveries, without reading scheduled deliveries. Only those queries use this form of the predicate, so the planner cannot choose the index for others.';
-
-CREATE INDEX delivery_coalesce_idx ON delivery.delivery USING btree (subscription, coalesce_key, stored_at, id) WHERE ((finished_at IS NULL) AND (coalesce_key IS NOT NULL));
-COMMENT ON INDEX delivery.delivery_coalesce_idx IS 'Finds the earlier unfinished deliveries of a subject, which coalescing replaces.';
 
 CREATE INDEX delivery_due_idx ON delivery.delivery USING btree (subscription, due_at, "position") WHERE (due_at IS NOT NULL);
 COMMENT ON INDEX delivery.delivery_due_idx IS 'Finds the deliveries of a subscription that are due next, and the subscriptions that have any.';

@@ -54,17 +54,6 @@ begin
   return null;
 end $$;
 
-CREATE FUNCTION event_log.guard_kafka_copies() RETURNS trigger
-    LANGUAGE plpgsql
-    AS $$
-begin
-  if exists (select from event_log.dead_letter_copy where topic <> 'postgres~dead-letters') then
-    raise object_not_in_prerequisite_state using message =
-      'This version of Weir cannot search the copies of dead letters. Upgrade it, or resolve the unresolved dead letters.';
-  end if;
-  return new;
-end $$;
-
 CREATE FUNCTION event_log.guard_unresolved() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
@@ -144,12 +133,10 @@ CREATE TABLE event_log.dead_letter_copy (
     topic text NOT NULL COLLATE pg_catalog."C",
     partition integer NOT NULL,
     "offset" bigint NOT NULL,
-    written_at timestamp with time zone DEFAULT 'infinity'::timestamp with time zone NOT NULL,
     record bytea NOT NULL,
-    row_recorded_at timestamp with time zone DEFAULT '-infinity'::timestamp with time zone NOT NULL
+    row_recorded_at timestamp with time zone NOT NULL
 );
 COMMENT ON TABLE event_log.dead_letter_copy IS 'The records of unresolved dead letters, by their position in the dead-letter topic of either log.';
-COMMENT ON COLUMN event_log.dead_letter_copy.written_at IS 'Unused, but Weir 0.12 names it in its statements.';
 COMMENT ON COLUMN event_log.dead_letter_copy.record IS 'A batch of one, in the format of event-log/postgres/batch-format.ts.';
 COMMENT ON COLUMN event_log.dead_letter_copy.row_recorded_at IS 'The recorded_at of its row in consumer.dead_letter, because Kafka can reuse an offset. It is -infinity if Weir 0.12 or older made the copy.';
 
@@ -249,9 +236,6 @@ COMMENT ON INDEX event_log.assignment_pkey IS 'Finds an assignment to renew or r
 CREATE INDEX batch_append_idx ON event_log.batch USING btree (producer, sequence);
 COMMENT ON INDEX event_log.batch_append_idx IS 'Finds what an earlier attempt of an append has written.';
 COMMENT ON INDEX event_log.batch_pkey IS 'Reads a partition from an offset on, and finds its end.';
-
-CREATE INDEX dead_letter_copy_age_idx ON event_log.dead_letter_copy USING btree (written_at);
-COMMENT ON INDEX event_log.dead_letter_copy_age_idx IS 'Lets Weir 0.12 find the copies that are older than the retention.';
 COMMENT ON INDEX event_log.dead_letter_copy_pkey IS 'Finds the copy of a dead letter, and reads the copies from a position in the dead-letter topic on.';
 COMMENT ON INDEX event_log.member_pkey IS 'Finds a member''s row for its heartbeat.';
 COMMENT ON INDEX event_log.partition_pkey IS 'Finds a partition by its id, by which batches refer to it.';

@@ -117,7 +117,6 @@ export const deliveries = schema.table("delivery", {
   overdue: text().$type<OverdueReason>(),
   postponeCount: integer("postpone_count").notNull().default(0),
   leasedBy: text("leased_by"),
-  leasedByAt: timestampMicros("leased_by_at"),
   earlierHolders: text("earlier_holders").array(),
 });
 

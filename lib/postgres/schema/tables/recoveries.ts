@@ -1,6 +1,6 @@
 import { type DeliverySelection } from "#core/deliveries/selection.ts";
 
-import { boolean, customType, integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
+import { boolean, integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
 import { int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
 import { type notices } from "./deliveries.ts";
@@ -15,14 +15,6 @@ const defaultNow = (name: string) =>
 
 type Mode = "FAILED" | "MISSING" | "ALL" | "UNDO_CANCEL" | "CANCEL";
 
-/** Weir 0.12 and earlier append this to the stored mode of a recovery with a filter or a selection. */
-export const FILTERED = "_FILTERED";
-
-const mode = customType<{ data: Mode; driverData: string }>({
-  dataType: () => "text",
-  fromDriver: (stored) => stored.replace(FILTERED, "") as Mode,
-});
-
 /** The end offset of each partition of the events topic that has records, and the group that stores them. */
 export interface LogEnds {
   readonly group: string;
@@ -33,7 +25,7 @@ export interface LogEnds {
 export const recoveries = schema.table("recovery", {
   id: int8().primaryKey().generatedAlwaysAsIdentity(),
   subscription: integer().notNull(),
-  mode: mode().notNull(),
+  mode: text().$type<Mode>().notNull(),
   filter: text().notNull().default(""),
   selection: jsonb().$type<DeliverySelection>(),
   state: text().$type<"RUNNING" | "COMPLETED" | "CANCELLED">().notNull().default("RUNNING"),

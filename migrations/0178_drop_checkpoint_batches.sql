@@ -1,0 +1,2 @@
+select migration.lock_table('consumer.checkpoint');
+alter table consumer.checkpoint drop column batches;

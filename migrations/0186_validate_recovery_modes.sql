@@ -1,0 +1,1 @@
+alter table delivery.recovery validate constraint recovery_mode_check;

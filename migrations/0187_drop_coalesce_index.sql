@@ -1,0 +1,2 @@
+-- no transaction
+drop index concurrently if exists delivery.delivery_coalesce_idx;
