@@ -10,7 +10,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { type Ledger, type LedgerFiles, type LedgerRecord, openLedger } from "./ledger.ts";
 
@@ -245,13 +245,13 @@ test("drops rejections written after the last saved state", () => {
   expect(refusedLines()).toEqual([1]);
 });
 
-test("records every rejection once, wherever runs are interrupted", () => {
+test("records every rejection once, wherever runs are interrupted", async () => {
   const run = fc.record({
     finished: fc.array(fc.boolean(), { maxLength: 12 }),
     save: fc.boolean(),
     kill: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.boolean(), { maxLength: 12 }), fc.array(run, { maxLength: 4 }), (isBad, runs) => {
       for (const path of [files.state, files.refused]) rmSync(path, { force: true });
       const play = (finished: readonly boolean[], save: boolean, kill: boolean): Ledger => {

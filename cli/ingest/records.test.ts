@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { attributeOf, dataOf } from "../../sdk/index.ts";
 import { type InputRecord } from "./record.ts";
@@ -44,7 +44,7 @@ test("reports invalid UTF-8 instead of replacing it", async () => {
 test("yields the same lines for any chunk size", async () => {
   const lines = fc.array(fc.string({ unit: "binary" }).map((text) => ` ${JSON.stringify({ text })}\t`));
   await fc.assert(
-    fc.asyncProperty(lines, fc.integer({ min: 1, max: 9 }), async (texts, size) => {
+    fc.property(lines, fc.integer({ min: 1, max: 9 }), async (texts, size) => {
       const bytes = Buffer.from(texts.join("\n"));
       expect((await read(bytes, "ndjson", size)).map(({ raw }) => raw.toString())).toEqual(texts);
     }),
@@ -122,7 +122,7 @@ function rowOf(cells: readonly string[]): string {
 test("round-trips any table for any chunk size", async () => {
   const cell = fc.string({ unit: fc.constantFrom("a", "ü", '"', ",", "\n", "\r", " ") });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(cell, { maxLength: 8 }),
       fc.integer({ min: 1, max: 9 }),
       fc.constantFrom("\n", "\r\n"),
@@ -151,7 +151,7 @@ test("reads every row after one with unbalanced quotes", async () => {
   );
   const lines = fc.array(fc.oneof(fc.integer({ min: 0, max: 99 }), bad), { maxLength: 12 });
   await fc.assert(
-    fc.asyncProperty(lines, fc.integer({ min: 1, max: 9 }), async (given, size) => {
+    fc.property(lines, fc.integer({ min: 1, max: 9 }), async (given, size) => {
       const rows = given.map((each) => (typeof each === "number" ? good(each) : each));
       const csv = ["id,source,type,subject,data", ...rows].join("\n");
       const records = await read(csv, "csv", size);

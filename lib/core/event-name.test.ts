@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { formatEventName, parseEventName } from "./event-name.ts";
 
@@ -9,9 +9,9 @@ test("each part is percent-encoded: unreserved characters are kept, and other by
   );
 });
 
-test("a name parses back to the same source and id", () => {
+test("a name parses back to the same source and id", async () => {
   const part = fc.string({ unit: "grapheme", minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(part, part, (source, id) => {
       expect(parseEventName(formatEventName(source, id))).toEqual({ ok: true, value: { source, id } });
     }),

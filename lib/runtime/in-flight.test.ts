@@ -1,15 +1,15 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { createInFlight } from "./in-flight.ts";
 
-test("behaves like a set, whatever is added, removed again or cleared", () => {
+test("behaves like a set, whatever is added, removed again or cleared", async () => {
   const step = fc.oneof(
     { weight: 5, arbitrary: fc.constant("add" as const) },
     { weight: 5, arbitrary: fc.nat() },
     { weight: 1, arbitrary: fc.constant("clear" as const) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const [inFlight, model] = [createInFlight<number>(), new Set<number>()];
       const removers: (() => boolean)[] = [];

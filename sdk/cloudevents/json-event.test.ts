@@ -1,5 +1,5 @@
 import { create } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { encodeStructuredJson } from "../../lib/core/cloudevents/structured-json.ts";
 import { EventSchema } from "../gen/weir/v1/event_pb.ts";
@@ -66,8 +66,8 @@ test("reports every violation", () => {
   expect(parseCloudEvent(new Uint8Array([0xff])).violations).toMatchObject([{ reason: "MALFORMED" }]);
 });
 
-test("round-trips any data", () => {
-  fc.assert(
+test("round-trips any data", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array(), fc.string({ unit: "grapheme-ascii", minLength: 1 }), (bytes, id) => {
       const event = {
         id,
@@ -86,14 +86,14 @@ test("round-trips any data", () => {
   );
 });
 
-test("formats any event as one line that parses back byte for byte", () => {
+test("formats any event as one line that parses back byte for byte", async () => {
   const types = [undefined, "application/json", "text/plain", "application/octet-stream"];
   const payloads = fc.oneof(
     fc.uint8Array(),
     fc.json().map(encoded),
     fc.json().map((json) => encoded(indented(json))),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...types),
       fc.option(payloads, { nil: undefined }),
@@ -127,8 +127,8 @@ test("throws with the violations when formatting an invalid event", () => {
   expect(() => formatCloudEvent(event)).toThrow(/id.*type/i);
 });
 
-test("never throws", () => {
-  fc.assert(
+test("never throws", async () => {
+  await fc.assert(
     fc.property(fc.oneof(fc.string(), fc.uint8Array(), fc.json()), (input) => {
       const { event, violations = [] } = parseCloudEvent(input);
       expect(event === undefined ? violations.length : 1).toBeGreaterThan(0);

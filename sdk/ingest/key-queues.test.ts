@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { createKeyQueues } from "./key-queues.ts";
 
@@ -108,9 +108,9 @@ function play(steps: readonly { readonly add: string; readonly act: number }[]):
   return { done, removed, added };
 }
 
-test("delivers every item once, in order per key, for any sequence of operations", () => {
+test("delivers every item once, in order per key, for any sequence of operations", async () => {
   const step = fc.record({ add: fc.constantFrom("a", "b", "c", "d"), act: fc.nat(60) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const { done, removed, added } = play(steps);
       for (const key of ["a", "b", "c", "d"]) {

@@ -1,5 +1,5 @@
 import { Code, ConnectError } from "@connectrpc/connect";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import {
   accept,
@@ -160,7 +160,7 @@ describe("publisher retries", () => {
         "call",
       );
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(fc.nat(3), { maxLength: 60 }),
           fc.array(result, { maxLength: 80 }),
           async (keys, script) => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { compileSchema } from "#json-schema/compile.ts";
@@ -83,7 +83,7 @@ test("leaves out deep levels to stay within the size limit", () => {
   expect(compileSchema(schema)(value)).toEqual([]);
 });
 
-test("every sampled value matches the result", () => {
+test("every sampled value matches the result", async () => {
   const key = fc.constantFrom("a", "b", "7", "u1", "", "__proto__", "constructor", "$ref", "a/b~");
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
@@ -93,7 +93,7 @@ test("every sampled value matches the result", () => {
       fc.dictionary(key, tie("value"), { maxKeys: 4 }),
     ),
   }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(value, { minLength: 1, maxLength: 6 }), (generated) => {
       const values = JSON.parse(JSON.stringify(generated)) as unknown[];
       expect(values.flatMap(compileSchema(inferSchema(values, 100_000)))).toEqual([]);

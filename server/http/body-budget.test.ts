@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { createBodyBudget, createFrameCount } from "./body-budget.ts";
 import { reasonOf } from "../rpc/errors.ts";
@@ -21,8 +21,8 @@ test("bodies stay within the budget together, and release their bytes only once"
   expect(budget.reservedBytes).toBe(0);
 });
 
-test("a framed body holds only its incomplete last frame", () => {
-  fc.assert(
+test("a framed body holds only its incomplete last frame", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.nat(300), { maxLength: 6 }),
       fc.nat(200),

@@ -1,5 +1,5 @@
 import { toJsonString } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { type CloudEvent } from "#core/event.ts";
@@ -8,7 +8,7 @@ import { ReceiptSchema } from "#gen/weir/v1/event_pb.ts";
 import { toReceipt } from "../rpc/mappers.ts";
 import { receiptJson } from "./receipt-json.ts";
 
-it("writes a receipt exactly as the protobuf library does", () => {
+it("writes a receipt exactly as the protobuf library does", async () => {
   const text = fc.string({ unit: "grapheme", minLength: 1 });
   const acceptances = fc.record({
     event: fc.record({ source: text, id: text }).map((event) => event as CloudEvent),
@@ -20,7 +20,7 @@ it("writes a receipt exactly as the protobuf library does", () => {
     }),
     acceptTime: fc.constantFrom(0, 1, 120, 999).map((millis) => Date.UTC(2026, 0, 1) + millis),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(acceptances, (acceptance) => {
       expect(JSON.stringify(receiptJson(acceptance))).toBe(
         toJsonString(ReceiptSchema, toReceipt(acceptance)),

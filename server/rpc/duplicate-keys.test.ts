@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { findDuplicateKey } from "./duplicate-keys.ts";
 
@@ -67,8 +67,8 @@ const { value } = fc.letrec<{ value: Written }>((tie) => ({
   ),
 }));
 
-test("a key is found if and only if an object has it twice", () => {
-  fc.assert(
+test("a key is found if and only if an object has it twice", async () => {
+  await fc.assert(
     fc.property(value, ({ text, hasDuplicate }) => {
       expect(find(text) !== undefined).toBe(hasDuplicate);
     }),

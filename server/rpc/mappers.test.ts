@@ -1,6 +1,6 @@
 import { create, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { AnySchema } from "@bufbuild/protobuf/wkt";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { requestPath } from "#core/cloudevents/event-message.ts";
 import { encodedSize } from "#core/cloudevents/encoded-size.ts";
@@ -206,8 +206,8 @@ const events = fc.record({
 });
 
 describe("an event and its message", () => {
-  test("an event round-trips through its message", () => {
-    fc.assert(
+  test("an event round-trips through its message", async () => {
+    await fc.assert(
       fc.property(events, (event) => {
         const bytes = toBinary(CloudEventSchema, toCloudEventMessage(event, event.data));
         expect(fromCloudEventMessage(fromBinary(CloudEventSchema, bytes))).toEqual({
@@ -218,8 +218,8 @@ describe("an event and its message", () => {
     );
   });
 
-  test("the computed size equals the encoded size", () => {
-    fc.assert(
+  test("the computed size equals the encoded size", async () => {
+    await fc.assert(
       fc.property(events, (event) => {
         expect(encodedSize(event)).toBe(
           toBinary(CloudEventSchema, toCloudEventMessage(event, event.data)).length,
@@ -254,8 +254,8 @@ describe("an event and its message", () => {
     ]);
   });
 
-  test("microsecond times round-trip, and finer ones are rounded down", () => {
-    fc.assert(
+  test("microsecond times round-trip, and finer ones are rounded down", async () => {
+    await fc.assert(
       fc.property(fc.bigInt({ min: -62135596800000000n, max: 253402300799999999n }), (micros) => {
         expect(toMicros(fromMicros(micros))).toBe(micros);
       }),

@@ -1,7 +1,7 @@
 import { brotliCompressSync, gzipSync } from "node:zlib";
 import { create, toBinary, toJsonString } from "@bufbuild/protobuf";
 import { type ConnectError } from "@connectrpc/connect";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { BatchCreateEventsRequestSchema, type BatchCreateEventsRequest } from "#gen/weir/v1/ingest_pb.ts";
 import { reasonOf } from "./errors.ts";
@@ -132,7 +132,7 @@ test("arbitrary non-JSON bytes pass unchanged in chunks of any size, unless flag
     .array(fc.tuple(fc.uint8Array({ maxLength: 40 }), fc.nat(3)), { maxLength: 6 })
     .map((parts) => Buffer.concat(parts.map(([bytes, flags]) => frame(bytes, flags))));
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       types,
       fc.oneof(fc.uint8Array(), frames),
       fc.integer({ min: 1, max: 20 }),

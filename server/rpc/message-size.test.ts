@@ -1,5 +1,5 @@
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { messageSize } from "./message-size.ts";
@@ -34,8 +34,8 @@ const events = fc.record({
   data,
 }) as fc.Arbitrary<Init>;
 
-test("the size equals that of the encoded message", () => {
-  fc.assert(
+test("the size equals that of the encoded message", async () => {
+  await fc.assert(
     fc.property(events, (init) => {
       const message = create(CloudEventSchema, init);
       expect(messageSize(message)).toBe(toBinary(CloudEventSchema, message).length);

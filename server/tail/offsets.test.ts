@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { distance, furthest, hasReached, validOffsets } from "./offsets.ts";
@@ -10,8 +10,8 @@ const at = (position: ReadonlyMap<number, bigint>): bigint[] =>
   [0, 1, 2, 3, 4].map((partition) => position.get(partition) ?? 0n);
 
 describe("log offsets", () => {
-  test("are compared, merged and subtracted per partition", () => {
-    fc.assert(
+  test("are compared, merged and subtracted per partition", async () => {
+    await fc.assert(
       fc.property(offsetMaps, offsetMaps, (a, b) => {
         expect(hasReached(a, b)).toBe(at(a).every((offset, partition) => offset >= at(b)[partition]!));
         expect(at(furthest(a, b))).toEqual(

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { buildEvent } from "#core/testing/encoders.ts";
 import { type CloudEvent, type EventData } from "#core/event.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";

@@ -1,7 +1,7 @@
 import { create, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { AnySchema, TimestampSchema } from "@bufbuild/protobuf/wkt";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type Decoded } from "#core/cloudevents/attributes.ts";
 import { decodeBatchProtobuf } from "#core/cloudevents/batch-protobuf.ts";
@@ -88,8 +88,8 @@ const messages = fc
   .map((init) => toBinary(CloudEventSchema, create(CloudEventSchema, init as Init)));
 
 describe("core decodes protobuf-es output", () => {
-  test("any message yields the same event or violations as with protobuf-es", () => {
-    fc.assert(
+  test("any message yields the same event or violations as with protobuf-es", async () => {
+    await fc.assert(
       fc.property(messages, (bytes) => {
         // A lone surrogate is written as U+FFFD, so every message is readable.
         expect(coreRead(bytes)).toEqual(peerRead(bytes));
@@ -98,8 +98,8 @@ describe("core decodes protobuf-es output", () => {
     );
   });
 
-  test("an event decodes to the same event", () => {
-    fc.assert(
+  test("an event decodes to the same event", async () => {
+    await fc.assert(
       fc.property(events, (event) => {
         const bytes = toBinary(CloudEventSchema, toCloudEventMessage(event, event.data));
         expect(decodeStructuredProtobuf(bytes)).toEqual({ ok: true, value: event });
@@ -108,8 +108,8 @@ describe("core decodes protobuf-es output", () => {
     );
   });
 
-  test("a batch decodes to the same events", () => {
-    fc.assert(
+  test("a batch decodes to the same events", async () => {
+    await fc.assert(
       fc.property(fc.array(events, { maxLength: 3 }), (many) => {
         const batch = { events: many.map((event) => toCloudEventMessage(event, event.data)) };
         const bytes = toBinary(CloudEventBatchSchema, create(CloudEventBatchSchema, batch));
@@ -124,8 +124,8 @@ describe("core decodes protobuf-es output", () => {
 });
 
 describe("protobuf-es decodes the output of the tests' encoders", () => {
-  test("an event decodes to the server's message and re-encodes to the same size", () => {
-    fc.assert(
+  test("an event decodes to the server's message and re-encodes to the same size", async () => {
+    await fc.assert(
       fc.property(events, (event) => {
         const bytes = encodeStructuredProtobuf(event);
         const message = toCloudEventMessage(event, event.data);
@@ -136,8 +136,8 @@ describe("protobuf-es decodes the output of the tests' encoders", () => {
     );
   });
 
-  test("a batch decodes to the server's messages", () => {
-    fc.assert(
+  test("a batch decodes to the server's messages", async () => {
+    await fc.assert(
       fc.property(fc.array(events, { maxLength: 3 }), (many) => {
         const { events: read } = fromBinary(CloudEventBatchSchema, encodeBatchProtobuf(many));
         expect(read).toEqual(many.map((event) => toCloudEventMessage(event, event.data)));
@@ -187,8 +187,8 @@ function broken(whole: fc.Arbitrary<Uint8Array>): fc.Arbitrary<Uint8Array> {
 }
 
 describe("both decoders agree on", () => {
-  test("concatenated messages: the last field wins, map entries are keyed by name, and oneofs are merged", () => {
-    fc.assert(
+  test("concatenated messages: the last field wins, map entries are keyed by name, and oneofs are merged", async () => {
+    await fc.assert(
       fc.property(fc.array(messages, { minLength: 2, maxLength: 3 }), (parts) => {
         const bytes = concatBytes(parts);
         expect(coreRead(bytes)).toEqual(peerRead(bytes));
@@ -197,12 +197,12 @@ describe("both decoders agree on", () => {
     );
   });
 
-  test("fields in any order, mixed with unknown ones", () => {
+  test("fields in any order, mixed with unknown ones", async () => {
     const shuffled = fc.tuple(messages, fc.array(unknown, { maxLength: 3 })).chain(([bytes, more]) => {
       const fields = [...fieldsOf(bytes), ...more];
       return fc.shuffledSubarray(fields, { minLength: fields.length });
     });
-    fc.assert(
+    await fc.assert(
       fc.property(shuffled, (fields) => {
         const bytes = concatBytes(fields);
         expect(coreRead(bytes)).toEqual(peerRead(bytes));
@@ -211,9 +211,9 @@ describe("both decoders agree on", () => {
     );
   });
 
-  test("every truncated or corrupted message that core accepts", () => {
+  test("every truncated or corrupted message that core accepts", async () => {
     let accepted = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(broken(fc.oneof(messages, events.map(encodeStructuredProtobuf))), (bytes) => {
         const read = coreRead(bytes);
         // Core is stricter: it rejects a known field with the wrong wire type and a varint over 64 bits.
@@ -272,10 +272,10 @@ function requests(maxLength: number): fc.Arbitrary<Uint8Array> {
 }
 
 describe("the fast path reads the same events from a request as protobuf-es", () => {
-  test("BatchCreateEvents", () => {
+  test("BatchCreateEvents", async () => {
     let accepted = 0;
     let traced = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(requests(4), (bytes) => {
         const read = readValidBatch(bytes, 3);
         if (read === undefined) return;
@@ -294,9 +294,9 @@ describe("the fast path reads the same events from a request as protobuf-es", ()
     expect(traced).toBeGreaterThan(0);
   });
 
-  test("CreateEvent", () => {
+  test("CreateEvent", async () => {
     let accepted = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(requests(2), (bytes) => {
         const read = readValidEvents(bytes, 1);
         if (read === undefined) return;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { createRandom } from "../support/random.ts";
@@ -44,17 +44,17 @@ function steady(from: number, to: number, everyMs: number): ModelEvent[] {
   }));
 }
 
-function check<T>(
+async function check<T>(
   numRuns: number,
   input: fc.Arbitrary<T>,
   test: (value: T, run: (scenario: Omit<Scenario, "random">) => History) => void,
-): void {
+): Promise<void> {
   const numbers = createRandom(SEED);
   const random = (): number => (numbers.below(1_000) + 0.5) / 1_000;
   const property = fc.property(input, (value) =>
     test(value, (scenario) => simulate({ ...scenario, random })),
   );
-  fc.assert(property, { seed: SEED, numRuns, endOnFailure: true });
+  await fc.assert(property, { seed: SEED, numRuns, endOnFailure: true });
 }
 
 const good = ({ deliveries }: History) => deliveries.filter(({ answer }) => answer === "ok");
@@ -63,9 +63,9 @@ const longestWait = (history: History) =>
   Math.max(...good(history).map(({ at, endedAt = Infinity }) => endedAt - at));
 
 describe("bad events", () => {
-  it("delay a good one by at most the first probe delay, if there are up to a dozen", () => {
+  it("delay a good one by at most the first probe delay, if there are up to a dozen", async () => {
     const mix = fc.tuple(events("error", 1, 12, 10 * MINUTE), events("ok", 1, 6, HOUR), fc.boolean());
-    check(150, mix, ([failing, others, isOrdered], run) => {
+    await check(150, mix, ([failing, others, isOrdered], run) => {
       const all = [...failing, ...others].map((event, key) => ({
         ...event,
         key: isOrdered ? key : undefined,
@@ -75,9 +75,9 @@ describe("bad events", () => {
     });
   });
 
-  it("delay later good ones only until the next probe and a free slot, if there are hundreds or they time out", () => {
+  it("delay later good ones only until the next probe and a free slot, if there are hundreds or they time out", async () => {
     const failing = fc.oneof(events("error", 100, 400, 0), events("timeout", 5, 40, 0));
-    check(20, fc.tuple(failing, events("ok", 1, 30, 20 * MINUTE)), ([burst, others], run) => {
+    await check(20, fc.tuple(failing, events("ok", 1, 30, 20 * MINUTE)), ([burst, others], run) => {
       const history = run({
         events: [...burst, ...others, ...steady(HOUR, 3 * HOUR, 10 * MINUTE)],
         delaysMs: SHORT_SCHEDULE,
@@ -90,8 +90,8 @@ describe("bad events", () => {
     });
   });
 
-  it("fail on their schedule and release their keys, if there are up to four, without opening the circuit", () => {
-    check(30, events("error", 1, 4, MINUTE), (heads, run) => {
+  it("fail on their schedule and release their keys, if there are up to four, without opening the circuit", async () => {
+    await check(30, events("error", 1, 4, MINUTE), (heads, run) => {
       const all = heads.flatMap((event, key): ModelEvent[] => [
         { ...event, key },
         { at: event.at, answer: "ok", key },
@@ -102,9 +102,9 @@ describe("bad events", () => {
     });
   });
 
-  it("use all their attempts, fail and disable nothing, while other events succeed", () => {
+  it("use all their attempts, fail and disable nothing, while other events succeed", async () => {
     const failing = fc.tuple(events("error", 0, 150, 10 * MINUTE), events("timeout", 0, 20, 10 * MINUTE));
-    check(
+    await check(
       20,
       fc.tuple(failing, fc.integer({ min: 20 * SECOND, max: 10 * MINUTE })),
       ([kinds, everyMs], run) => {
@@ -129,8 +129,8 @@ describe("bad events", () => {
 describe("an outage", () => {
   const answers = fc.constantFrom<Answer>("error", "timeout", "throttle");
 
-  it("gets few requests, fails no delivery, and disables the subscription after five days", () => {
-    check(8, fc.tuple(events("ok", 5, 25, SECOND), answers), ([all, answer], run) => {
+  it("gets few requests, fails no delivery, and disables the subscription after five days", async () => {
+    await check(8, fc.tuple(events("ok", 5, 25, SECOND), answers), ([all, answer], run) => {
       const history = run({
         events: all,
         outages: [{ from: 0, to: Infinity, answer }],
@@ -148,7 +148,7 @@ describe("an outage", () => {
     });
   });
 
-  it("loses no good event, in any mix with bad events and ordered keys", () => {
+  it("loses no good event, in any mix with bad events and ordered keys", async () => {
     const outage = fc
       .tuple(fc.nat(HOUR), fc.nat(HOUR), answers)
       .map(([from, lengthMs, answer]) => ({ from, to: from + lengthMs, answer }));
@@ -161,7 +161,7 @@ describe("an outage", () => {
       outages: fc.array(outage, { maxLength: 3 }),
       keys: fc.option(fc.integer({ min: 1, max: 20 }), { nil: undefined, freq: 2 }),
     });
-    check(40, mix, ({ kinds, outages, keys }, run) => {
+    await check(40, mix, ({ kinds, outages, keys }, run) => {
       const keyed = kinds.flat().map((event, index) => ({ ...event, key: keys && index % keys }));
       const delaysMs = [5 * SECOND, 5 * MINUTE, HOUR, 2 * HOUR];
       const history = run({ events: [...keyed, ...steady(2 * HOUR, 100 * HOUR, HOUR)], outages, delaysMs });

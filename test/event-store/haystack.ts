@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { type StoredEvent } from "#core/event.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
@@ -19,8 +19,8 @@ const MONTH_START = new Date().setUTCHours(0, 0, 0, 0) - (new Date().getUTCDate(
 export const TIE: string = new Date(MONTH_START + 300 * 60_000 + 1).toISOString().replace("Z", "500Z");
 
 /** Events to scan in parts: some of every kind, many that share one time, and many a minute apart. */
-export function haystack(): readonly StoredEvent[] {
-  const [varied = []] = fc.sample(storedEvents(150), 1);
+export async function haystack(): Promise<readonly StoredEvent[]> {
+  const [varied = []] = await fc.sample(storedEvents(150), { numRuns: 1 });
   const plain = Array.from({ length: TIED + SPREAD }, (_, index) =>
     sketchEvent({
       id: `e${index}`,

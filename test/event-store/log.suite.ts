@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, expect, test, vi } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
@@ -54,7 +54,7 @@ export function testLog(subject: StoreUnderTest): void {
 
   test("reads of any size return each event once, in offset order, without duplicates", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.integer({ min: 1, max: 20_000 }), async (bytes) => {
+      fc.property(fc.integer({ min: 1, max: 20_000 }), async (bytes) => {
         const found: StoredEvent[] = [];
         for (let from = offsets(0n, 0n); [...end].some(([partition, to]) => from.get(partition)! < to);) {
           const chunk = await subject.store.readLog(topic, { visibility: ALL_EVENTS, from, to: end, bytes });

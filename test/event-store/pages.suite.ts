@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, describe, expect, test } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
@@ -73,7 +73,7 @@ export function testPages(subject: StoreUnderTest): void {
       selector: ({ partition, offset }) => `${partition} ${offset}`,
     });
     await fc.assert(
-      fc.asyncProperty(positions, fc.integer({ min: 1, max: 20 }), async (sketches, limit) => {
+      fc.property(positions, fc.integer({ min: 1, max: 20 }), async (sketches, limit) => {
         await subject.clear();
         const events = sketches.map(sketchEvent);
         await insert(events);
@@ -168,14 +168,14 @@ export function testPages(subject: StoreUnderTest): void {
     let matching: Oracle;
     beforeAll(async () => {
       await subject.clear();
-      matching = createOracle((await insert(haystack())).written);
+      matching = createOracle((await insert(await haystack())).written);
       await subject.optimize();
     });
 
     test("following partial pages gives exactly the evaluator's matches, in either order", async () => {
       const sizes = fc.integer({ min: 50, max: 300 });
       await fc.assert(
-        fc.asyncProperty(haystackFilters, orders, sizes, budgets, async (filter, order, size, budgetMs) => {
+        fc.property(haystackFilters, orders, sizes, budgets, async (filter, order, size, budgetMs) => {
           const { events } = await follow({ ...ALL, filter, now: NOW, order, size, budgetMs });
           expect(offsetsOf(events)).toEqual(offsetsOf(matching(filter, order)));
         }),
@@ -186,7 +186,7 @@ export function testPages(subject: StoreUnderTest): void {
     test("any hint gives the same matches", async () => {
       const hints = fc.constantFrom(1, 30, 101, 2 ** 32 - 1);
       await fc.assert(
-        fc.asyncProperty(haystackFilters, orders, hints, async (filter, order, hint) => {
+        fc.property(haystackFilters, orders, hints, async (filter, order, hint) => {
           const { events } = await follow({
             ...ALL,
             filter,
@@ -216,7 +216,7 @@ export function testPages(subject: StoreUnderTest): void {
 
     test("an export has exactly the matches, with payloads", async () => {
       await fc.assert(
-        fc.asyncProperty(haystackFilters, orders, budgets, async (filter, order, budgetMs) => {
+        fc.property(haystackFilters, orders, budgets, async (filter, order, budgetMs) => {
           const batches = await Array.fromAsync(
             subject.store.export({ ...ALL, filter, now: NOW, order, after: undefined, budgetMs }),
           );
@@ -229,7 +229,7 @@ export function testPages(subject: StoreUnderTest): void {
     test("a partial summary covers exactly the range that it names, and at least the minimum of events", async () => {
       let partial = 0;
       await fc.assert(
-        fc.asyncProperty(haystackFilters, orders, budgets, async (filter, order, budgetMs) => {
+        fc.property(haystackFilters, orders, budgets, async (filter, order, budgetMs) => {
           const { value, bounds } = await subject.store.count({
             ...ALL,
             filter,

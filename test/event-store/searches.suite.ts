@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, expect, test } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
@@ -36,7 +36,7 @@ export function testSearches(subject: StoreUnderTest): void {
   let matching: Oracle;
   beforeAll(async () => {
     await subject.clear();
-    const [events = []] = fc.sample(storedEvents(EVENTS), 1);
+    const [events = []] = await fc.sample(storedEvents(EVENTS), { numRuns: 1 });
     const written: StoredEvent[] = [];
     // Two writes, so that some repeated keys are found within a batch and some among stored events.
     for (const half of [events.slice(0, EVENTS / 2), events.slice(EVENTS / 2)])
@@ -50,7 +50,7 @@ export function testSearches(subject: StoreUnderTest): void {
     let [some, all] = [0, 0];
     const stored = matching(undefined).length;
     await fc.assert(
-      fc.asyncProperty(filters, async (filter) => {
+      fc.property(filters, async (filter) => {
         const expected = offsetsOf(matching(filter));
         const { events } = await subject.store.page({ ...ALL, filter, size: EVENTS });
         expect(offsetsOf(events)).toEqual(expected);
@@ -67,29 +67,23 @@ export function testSearches(subject: StoreUnderTest): void {
   test("a page has the first matches after the cursor, and an export has all of them with payloads", async () => {
     const sizes = fc.integer({ min: 1, max: 60 });
     await fc.assert(
-      fc.asyncProperty(
-        optionalFilter,
-        orders,
-        fc.nat(2 * EVENTS),
-        sizes,
-        async (filter, order, from, size) => {
-          const start = matching(undefined)[from];
-          const query = { ...ALL, filter, order, after: start && cursorOf(start) };
-          const expected = matching(filter, order, query.after);
-          const { events, next } = await subject.store.page({ ...query, size });
-          expect(offsetsOf(events)).toEqual(offsetsOf(expected.slice(0, size)));
-          expect(next !== undefined).toBe(expected.length > size);
-          const batches = await Array.fromAsync(subject.store.export(query));
-          expect(batches.flatMap((batch) => batch.events)).toEqual(expected);
-        },
-      ),
+      fc.property(optionalFilter, orders, fc.nat(2 * EVENTS), sizes, async (filter, order, from, size) => {
+        const start = matching(undefined)[from];
+        const query = { ...ALL, filter, order, after: start && cursorOf(start) };
+        const expected = matching(filter, order, query.after);
+        const { events, next } = await subject.store.page({ ...query, size });
+        expect(offsetsOf(events)).toEqual(offsetsOf(expected.slice(0, size)));
+        expect(next !== undefined).toBe(expected.length > size);
+        const batches = await Array.fromAsync(subject.store.export(query));
+        expect(batches.flatMap((batch) => batch.events)).toEqual(expected);
+      }),
       { numRuns: runs(subject, 100) },
     );
   }, 120_000);
 
   test("a count stops at its limit", async () => {
     await fc.assert(
-      fc.asyncProperty(optionalFilter, fc.integer({ min: 1, max: EVENTS + 50 }), async (filter, limit) => {
+      fc.property(optionalFilter, fc.integer({ min: 1, max: EVENTS + 50 }), async (filter, limit) => {
         const { value } = await subject.store.count({ ...ALL, filter, limit });
         expect(value).toBe(Math.min(limit, matching(filter).length));
       }),
@@ -99,7 +93,7 @@ export function testSearches(subject: StoreUnderTest): void {
 
   test("facets count the matches, ignoring the conditions on their own field", async () => {
     await fc.assert(
-      fc.asyncProperty(optionalFilter, async (filter) => {
+      fc.property(optionalFilter, async (filter) => {
         const { value } = await subject.store.facets({ ...ALL, filter, fields: FACET_FIELDS, values: 20 });
         expect(value).toEqual(
           FACET_FIELDS.map((field) => ({
@@ -115,7 +109,7 @@ export function testSearches(subject: StoreUnderTest): void {
 
   test("a histogram counts all matches in contiguous buckets of the shortest interval that fits", async () => {
     await fc.assert(
-      fc.asyncProperty(optionalFilter, async (filter) => {
+      fc.property(optionalFilter, async (filter) => {
         const all = matching(filter);
         const { value: histogram } = await subject.store.histogram({ ...ALL, filter });
         expect(histogram === undefined).toBe(all.length === 0);

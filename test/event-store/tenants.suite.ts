@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { randomUUID } from "node:crypto";
 import { beforeAll, describe, expect, test } from "vitest";
 
@@ -178,7 +178,7 @@ export function testTenants(subject: StoreUnderTest): void {
     const ends: bigint[] = [];
     const orders = fc.constantFrom<EventOrder>("time", "time desc");
     await fc.assert(
-      fc.asyncProperty(fc.constantFrom(...FILTERS), orders, async (text, order) => {
+      fc.property(fc.constantFrom(...FILTERS), orders, async (text, order) => {
         const partial = { ...query, filter: filterOf(text), order, budgetMs: 0 };
         const found: bigint[] = [];
         let next: Continuation | undefined;

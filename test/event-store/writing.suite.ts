@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
@@ -219,7 +219,7 @@ export function testWriting(subject: StoreUnderTest): void {
     });
     let run = 0;
     await fc.assert(
-      fc.asyncProperty(fc.array(stored, { minLength: 1, maxLength: 20 }), async (sketches) => {
+      fc.property(fc.array(stored, { minLength: 1, maxLength: 20 }), async (sketches) => {
         run++;
         // A unique id and partition for each event, so that there are no duplicates and a cursor selects exactly one.
         const events = sketches.map((each, index) => ({

@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { compileSchema } from "#json-schema/compile.ts";
@@ -65,7 +65,7 @@ test("a bundle accepts the same data as its files", async () => {
   const samples = fc.array(data, { minLength: 30, maxLength: 30 });
   const files = fc.record({ "a.json": file, "b.json": file, "c.json": file });
   await fc.assert(
-    fc.asyncProperty(files, leaf, samples, async (files, start, samples) => {
+    fc.property(files, leaf, samples, async (files, start, samples) => {
       const references = NAMES.flatMap((name) => FRAGMENTS.map((fragment) => name + fragment));
       fc.pre(!references.some(($ref) => isLoop(files, "", { $ref })));
       const root = { ...start, ...("$ref" in start && { $ref: start.$ref.replace(/^#/, "a.json#") }) };

@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
@@ -306,7 +306,7 @@ test(
   { tags: "slow", timeout: 120_000 + RUNS * 10_000 },
   () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(anyStep, { minLength: 25, maxLength: 25 }),
         async (history) => void (await run(history)),
       ),

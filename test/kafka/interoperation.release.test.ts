@@ -3,11 +3,10 @@ import {
   Base,
   Consumer,
   type CompressionAlgorithmValue,
-  fetchV17,
   NumericMap,
-  produceV11,
   Producer as ForeignProducer,
 } from "@platformatic/kafka";
+import { fetchV17, produceV11 } from "@platformatic/kafka/apis";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { asReceived } from "#core/testing/record-message.ts";

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
@@ -42,7 +42,7 @@ describe("record_event", () => {
       fc.string({ minLength: 1, unit: fc.constantFrom(..."aZ9/:.-_~ %\n".split("")) }),
     );
     await fc.assert(
-      fc.asyncProperty(text, text, async (source, id) => {
+      fc.property(text, text, async (source, id) => {
         expect(await record(shop.app, { source, id, extensions: AS_WATCHED })).toBe(
           formatEventName(source, id),
         );
@@ -135,7 +135,7 @@ describe("an event that can never be published", () => {
     });
     const call = "select weir.record_event_bytes($1, $2, null, $3, $4, $5, $6)";
     await fc.assert(
-      fc.asyncProperty(event, async (given) => {
+      fc.property(event, async (given) => {
         const { type, source, datacontenttype, subject, id, extensions } = given;
         const values = [type, source, datacontenttype, subject, id, JSON.stringify(extensions)];
         const { ok } = admitRecordedEvent(

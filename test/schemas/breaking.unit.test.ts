@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type DescMessage, ScalarType } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { z } from "zod";
 
@@ -173,24 +173,25 @@ function initsOf({ members }: DescMessage): fc.Arbitrary<unknown> {
   });
 }
 
-const sample = <T>(values: fc.Arbitrary<T>, numRuns = 20): T[] => fc.sample(values, { seed: SEED, numRuns });
+const sample = <T>(values: fc.Arbitrary<T>, numRuns = 20): Promise<T[]> =>
+  fc.sample(values, { seed: SEED, numRuns });
 
-test("after a random change of a zod schema that is called safe, events read the same both ways", () => {
-  const safe = sample(CHANGES, 600)
+test("after a random change of a zod schema that is called safe, events read the same both ways", async () => {
+  const safe = (await sample(CHANGES, 600))
     .map(([was, is]) => [buildZod(was), buildZod(is)] as const)
     .filter(([[was], [is]]) => textOf(was) !== textOf(is) && isSafe(was, is));
   expect(safe.length).toBeGreaterThan(10);
   for (const [was, is] of safe)
-    for (const [writer, values] of [was, is]) expectSameReading(was[0], is[0], writer, sample(values));
+    for (const [writer, values] of [was, is]) expectSameReading(was[0], is[0], writer, await sample(values));
 });
 
 test(
   "after a random change of a message that is called safe, events read the same both ways, and buf agrees",
   { tags: "slow" },
-  () => {
+  async () => {
     const proto2 = (field: string): string => `syntax = "proto2"; message M { ${field} }`;
     const changes = [
-      ...sample(CHANGES, 400).map((pair) => pair.map(buildProto)),
+      ...(await sample(CHANGES, 400)).map((pair) => pair.map(buildProto)),
       ["optional int32 a = 1;", "required int32 a = 1;"].map(proto2),
       ["", "required int32 a = 1;"].map(proto2),
       ["optional int32 a = 1 [default = 1];", "optional int32 a = 1 [default = 2];"].map(proto2),
@@ -203,7 +204,7 @@ test(
     expect(safe.length).toBeGreaterThan(10);
     for (const index of safe) {
       const [was, is] = [before.messages[index]!, after.messages[index]!];
-      for (const writer of [was, is]) expectSameReading(was, is, writer, sample(initsOf(writer)));
+      for (const writer of [was, is]) expectSameReading(was, is, writer, await sample(initsOf(writer)));
     }
 
     const config = JSON.stringify({ version: "v2", breaking: { use: ["WIRE_JSON"] } });

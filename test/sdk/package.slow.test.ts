@@ -32,7 +32,7 @@ const stack = new AsyncDisposableStack();
 let project: ScratchProject & PackedSdk;
 let weir: Weir;
 beforeAll(async () => {
-  project = stack.use(await installPackedSdk(["zod@4.7.2", JEST]));
+  project = stack.use(await installPackedSdk(["zod@4.7.4", JEST]));
   for (const name of ["schemas.ts", "weir.ts"]) project.write(name, snippetWith(`// ${name}`));
   weir = stack.use(await startWeir({ serve: true }));
 }, INSTALL_MS);

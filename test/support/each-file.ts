@@ -1,7 +1,7 @@
 // Runs before each test file.
 import { readFileSync } from "node:fs";
 import { flushCompileCache } from "node:module";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, expect, vi } from "vitest";
 
 // A module runs once in a process, unlike this file.

@@ -1,5 +1,5 @@
 import { timestampFromDate } from "@bufbuild/protobuf/wkt";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
@@ -62,7 +62,7 @@ test("a tenant's answers are the same whether or not other events exist", async 
   const start = Date.now() - 3_600_000;
   let [published, seen] = [0, 0];
   await fc.assert(
-    fc.asyncProperty(events, filters, async (drawn, filter) => {
+    fc.property(events, filters, async (drawn, filter) => {
       // Names are shared, but times are not, so no identities collide.
       const all = [...drawn, { tenant: "hooli", type: "paid", id: "last" }].map((each) => {
         const time = new Date(start + 1_000 * published++).toISOString();

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { type Announcement, keyOf, type TrackedFinding } from "./state.ts";
@@ -200,7 +200,7 @@ function openAfter(messages: readonly Announcement[]) {
 test(
   "after any history, the last message about each resource is true once things have settled",
   { tags: "slow" },
-  () => {
+  async () => {
     const property = fc.property(fc.array(change, { maxLength: 25, size: "max" }), (history) => {
       const { keep, messages } = createTracker();
       const world = new Map<string, string>();
@@ -231,6 +231,6 @@ test(
       keep(75, []);
       expect(openAfter(messages)).toEqual([]);
     });
-    fc.assert(property);
+    await fc.assert(property);
   },
 );

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type Decoded } from "./attributes.ts";
 import { decodeBatchJson } from "./batch-json.ts";
@@ -238,8 +238,8 @@ const PLAIN: CloudEvent = {
 };
 
 describe.each(MODES)("decode(encode(event)) is the canonical event: $name", ({ roundTrip, canonical }) => {
-  test("arbitrary events", () => {
-    fc.assert(
+  test("arbitrary events", async () => {
+    await fc.assert(
       fc.property(events, (sent) => {
         expect(roundTrip(sent).map(value)).toEqual(sent.map(canonical));
       }),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { attributesOf, MAX_ATTRIBUTES } from "./attributes.ts";
 import { decodeBatchJson } from "./batch-json.ts";
@@ -83,8 +83,8 @@ describe("no input throws", () => {
   const input = fc.oneof(bytes, almost);
   const runs = { numRuns: 2_000 };
 
-  test("in JSON and protobuf, single or batched", () => {
-    fc.assert(
+  test("in JSON and protobuf, single or batched", async () => {
+    await fc.assert(
       fc.property(input, fc.nat(3), (body, maxEvents) => {
         expect(flawsOf(decodeStructuredJson(body))).toEqual([]);
         expect(flawsOf(decodeStructuredProtobuf(body))).toEqual([]);
@@ -104,7 +104,7 @@ describe("no input throws", () => {
     "application/cloudevents+avro",
   );
 
-  test("in Kafka records", () => {
+  test("in Kafka records", async () => {
     const name = fc.oneof(
       fc.string({ unit: "binary" }),
       fc.constantFrom("ce_specversion", "ce_id", "ce_time", "content-type", "weir-data-type", "ce_"),
@@ -115,7 +115,7 @@ describe("no input throws", () => {
         fc.oneof(bytes, fc.constantFrom("1.0", "x", "").map(encodeUtf8), contentType.map(encodeUtf8)),
       ),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(header, { maxLength: 8 }), fc.option(input), (headers, value) => {
         expect(flawsOf(decodeKafkaBinding({ headers, value }))).toEqual([]);
       }),
@@ -123,7 +123,7 @@ describe("no input throws", () => {
     );
   });
 
-  test("in HTTP messages", () => {
+  test("in HTTP messages", async () => {
     const name = fc.oneof(
       fc.string({ unit: "binary" }),
       fc.constantFrom("ce-specversion", "CE-ID", "ce-source", "ce-type", "ce-time", "Content-Type", "ce-"),
@@ -132,7 +132,7 @@ describe("no input throws", () => {
       name,
       fc.oneof(fc.string({ unit: "binary" }), fc.constantFrom("1.0", "%", '"', '"\\'), contentType),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(header, { maxLength: 8 }), input, (headers, body) => {
         expect(flawsOfHttp(decodeHttp(headers, body, { maxEvents: 3 }))).toEqual([]);
         expect(flawsOf(decodeHttpBinary(headers, body))).toEqual([]);
@@ -141,8 +141,8 @@ describe("no input throws", () => {
     );
   });
 
-  test("in names and page tokens", () => {
-    fc.assert(
+  test("in names and page tokens", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary" }), (text) => {
         expect(decodePageToken(text, { filter: "", order: "time" }).ok).toBe(false);
         expect(typeof parseEventName(`events/${text}`).ok).toBe("boolean");

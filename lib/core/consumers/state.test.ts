@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import {
@@ -120,9 +120,9 @@ describe("a member", () => {
     }
   });
 
-  test("never consumes between PAUSE or STOP and the next RUN", () => {
+  test("never consumes between PAUSE or STOP and the next RUN", async () => {
     const events = fc.array(fc.constantFrom(...EVENTS.filter((event) => event !== "RUN")));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.constantFrom(...STATES),
         fc.constantFrom("PAUSE", "STOP"),

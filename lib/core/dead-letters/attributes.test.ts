@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { encodeKafkaBinary } from "../cloudevents/kafka-binary.ts";
@@ -74,9 +74,9 @@ test.each([null, "", "no event", "\n\u0002hi", '{"data":{"id":"inner"}}'])("find
   expect(read(value)).toBeUndefined();
 });
 
-test("never throws on a damaged event", () => {
+test("never throws on a damaged event", async () => {
   const damage = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(json, protobuf), damage, (whole, changes) => {
       const value = Uint8Array.from(whole);
       for (const [at, byte] of changes) value[at % value.length] = byte;

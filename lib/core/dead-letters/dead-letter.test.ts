@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { DEAD_LETTER_REASONS, type DeadLetter, decodeDeadLetter, encodeDeadLetter } from "./dead-letter.ts";
 import { timestampFrom } from "../encoding/timestamp.ts";
@@ -38,7 +38,7 @@ describe("a dead letter", () => {
     );
   });
 
-  test("round-trips every byte, including repeated and null headers", () => {
+  test("round-trips every byte, including repeated and null headers", async () => {
     const bytes = fc.option(fc.uint8Array({ maxLength: 40 }));
     const letters: fc.Arbitrary<DeadLetter> = fc.record({
       reason: fc.constantFrom(...DEAD_LETTER_REASONS),
@@ -58,7 +58,7 @@ describe("a dead letter", () => {
       value: bytes,
       time: fc.integer({ min: 0, max: 2 ** 32 }).map((seconds) => timestampFrom(seconds, 1_000_000)),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(letters, (letter) => {
         expect(decodeDeadLetter(encodeDeadLetter(letter).value)).toEqual({ ok: true, value: letter });
       }),

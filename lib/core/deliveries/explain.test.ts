@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { toErased } from "../erasures/erased.ts";
@@ -228,7 +228,7 @@ describe("for any filter and event", () => {
     )
     .map(stored);
 
-  it("the reason agrees with the matcher", () => {
+  it("the reason agrees with the matcher", async () => {
     const reasons = new Set<string>();
     const property = fc.property(filter, event, fc.boolean(), (text, each, isTenants) => {
       const { reason } = explain(text, each, isTenants ? OF_ACME : {});
@@ -239,7 +239,7 @@ describe("for any filter and event", () => {
       expect(reason === "MATCHES_NOW").toBe(isMatched && !isHidden);
       expect(/TENANT|PRIVATE/.test(reason)).toBe(isHidden);
     });
-    fc.assert(property, { seed: 1, numRuns: 2_000 });
+    await fc.assert(property, { seed: 1, numRuns: 2_000 });
     expect(reasons).toEqual(
       new Set([
         "MATCHES_NOW",
@@ -253,7 +253,7 @@ describe("for any filter and event", () => {
     );
   });
 
-  it("the event meets none of the named alternatives, and every matching event meets one", () => {
+  it("the event meets none of the named alternatives, and every matching event meets one", async () => {
     const property = fc.property(filter, fc.array(event, { minLength: 8, maxLength: 8 }), (text, sample) => {
       const [tree, events] = [filterOf(text)!, sample.map((each) => examine(each))];
       const matching = events.filter((each) => createMatcher([[prepareFilter(tree), 1]])(each).length === 1);
@@ -263,6 +263,6 @@ describe("for any filter and event", () => {
         expect(matching.every((each) => alternatives.some((meets) => meets(each, 0)))).toBe(true);
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 400 });
+    await fc.assert(property, { seed: 1, numRuns: 400 });
   });
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { decodeBase64, encodeBase64 } from "./base64.ts";
 import { encodeUtf8 } from "./utf8.ts";
@@ -19,8 +19,8 @@ describe("base64", () => {
     expect(encodeBase64(encodeUtf8(text), "url")).toBe(encoded.replaceAll("=", ""));
   });
 
-  test("round-trips in both alphabets", () => {
-    fc.assert(
+  test("round-trips in both alphabets", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
         expect(decodeBase64(encodeBase64(bytes))).toEqual(bytes);
         expect(decodeBase64(encodeBase64(bytes, "url"), "url")).toEqual(bytes);
@@ -33,12 +33,12 @@ describe("base64", () => {
     expect(encodeBase64(new Uint8Array([0xfb, 0xff]), "url")).toBe("-_8");
   });
 
-  test("only the canonical encoding of a byte string decodes", () => {
+  test("only the canonical encoding of a byte string decodes", async () => {
     const nearly = fc.string({
       unit: fc.constantFrom("A", "Q", "/", "-", "_", "=", " ", "\n", "ä"),
       maxLength: 12,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(nearly, fc.constantFrom("std" as const, "url" as const), (text, alphabet) => {
         const bytes = decodeBase64(text, alphabet);
         expect(bytes === undefined ? text : encodeBase64(bytes, alphabet)).toBe(text);

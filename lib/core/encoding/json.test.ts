@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { isJsonValue, readJsonObject, readJsonString } from "./json.ts";
 
@@ -17,7 +17,7 @@ function parses(text: string): boolean {
 }
 
 describe("RFC 8259 syntax checking", () => {
-  test("agrees with JSON.parse on almost-valid JSON", () => {
+  test("agrees with JSON.parse on almost-valid JSON", async () => {
     const unit = fc.constantFrom(
       ...'{}[]:,"\\/bu0019.-+eE \n\ttruefalsn'.split(""),
       "null",
@@ -27,7 +27,7 @@ describe("RFC 8259 syntax checking", () => {
       "\u0001",
       "ä",
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit, maxLength: 12 }), (text) => {
         expect(accepts(text)).toBe(parses(text) && text === text.trim());
       }),
@@ -35,10 +35,10 @@ describe("RFC 8259 syntax checking", () => {
     );
   });
 
-  test("agrees with JSON.parse on valid JSON, with or without white space, and with one character changed", () => {
+  test("agrees with JSON.parse on valid JSON, with or without white space, and with one character changed", async () => {
     const at = fc.double({ min: 0, max: 1, noNaN: true, maxExcluded: true });
     const character = fc.constantFrom(...'{}[]:,"\\0-.e x'.split(""));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.nat(2), at, character, (value, space, share, other) => {
         const text = JSON.stringify(value, undefined, space);
         expect(accepts(text)).toBe(true);
@@ -99,8 +99,8 @@ describe("members and elements", () => {
     expect(readJsonObject("{ }")).toEqual({ ok: true, value: [] });
   });
 
-  test("match the result of JSON.parse", () => {
-    fc.assert(
+  test("match the result of JSON.parse", async () => {
+    await fc.assert(
       fc.property(fc.dictionary(fc.string({ unit: "binary" }), fc.jsonValue()), (value) => {
         const text = JSON.stringify(value);
         const result = readJsonObject(text);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   boolAt,
@@ -102,8 +102,8 @@ describe("the value of a varint", () => {
     return { bool: boolAt(...range), int32: int32At(...range), int64: int64At(...range) };
   };
 
-  test("has 64 bits, and an int32 is the lower half", () => {
-    fc.assert(
+  test("has 64 bits, and an int32 is the lower half", async () => {
+    await fc.assert(
       fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (value) => {
         expect(read(varint(BigInt.asUintN(64, value)))).toEqual({
           bool: value !== 0n,

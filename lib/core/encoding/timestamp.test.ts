@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   floorMicros,
@@ -84,9 +84,9 @@ describe("a timestamp from seconds and nanoseconds", () => {
     expect(timestampFrom(seconds, nanos)).toEqual({ text, seconds, nanos });
   });
 
-  test("parses back to the same value", () => {
+  test("parses back to the same value", async () => {
     const seconds = fc.integer({ min: -62_135_596_800, max: 253_402_300_799 });
-    fc.assert(
+    await fc.assert(
       fc.property(seconds, fc.nat(999_999_999), (second, nanos) => {
         const time = timestampFrom(second, nanos);
         expect(parseTimestamp(time.text)).toEqual(time);

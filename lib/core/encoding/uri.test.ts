@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { isUri, isUriReference } from "./uri.ts";
 
@@ -81,8 +81,8 @@ test.each([
   expect(isUri(text)).toBe(false);
 });
 
-test("any generated web URL is a URI", () => {
-  fc.assert(
+test("any generated web URL is a URI", async () => {
+  await fc.assert(
     fc.property(fc.webUrl({ withFragments: true, withQueryParameters: true }), (text) => {
       expect(isUri(text)).toBe(true);
     }),

@@ -1,9 +1,9 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { concatBytes, decodeUtf8, decodeUtf8All, encodeUtf8, utf8Length } from "./utf8.ts";
 
-test("text round-trips, including a byte order mark", () => {
-  fc.assert(
+test("text round-trips, including a byte order mark", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "binary" }), (text) => {
       expect(decodeUtf8(encodeUtf8(text))).toBe(text);
     }),
@@ -27,14 +27,14 @@ test("the short, medium and long encoding paths agree", () => {
   }
 });
 
-test("decoding many texts together matches decoding each one", () => {
+test("decoding many texts together matches decoding each one", async () => {
   const part = fc.oneof(
     fc.uint8Array({ maxLength: 8 }),
     fc.string({ maxLength: 8 }).map(encodeUtf8),
     fc.string({ unit: "binary", maxLength: 8 }).map(encodeUtf8),
     fc.constant(new Uint8Array(1_100).fill(0x61)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(part, { maxLength: 5 }), (parts) => {
       const { texts, arePrintable } = decodeUtf8All(parts);
       expect(texts).toEqual(parts.map(decodeUtf8));
@@ -52,7 +52,7 @@ test("decoding many texts together matches decoding each one", () => {
   ]);
 });
 
-test("utf8Length matches the encoded length, also for lone surrogates", () => {
+test("utf8Length matches the encoded length, also for lone surrogates", async () => {
   const unit = fc.constantFrom(
     "a",
     "\u007f",
@@ -64,7 +64,7 @@ test("utf8Length matches the encoded length, also for lone surrogates", () => {
     "\udc00",
     "😀",
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.string({ unit }), fc.string({ unit: "binary" })), (text) => {
       expect(utf8Length(text)).toBe(encodeUtf8(text).length);
     }),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { compareDecimals, decimalOf, plainLength, toPlain } from "./decimal.ts";
@@ -51,8 +51,8 @@ const number = fc
     return { text, scaled: unscaled * 10n ** BigInt(21 - scale + shift) };
   });
 
-test("numbers compare by value, however they are written", () => {
-  fc.assert(
+test("numbers compare by value, however they are written", async () => {
+  await fc.assert(
     fc.property(number, number, (a, b) => {
       const order = a.scaled < b.scaled ? -1 : a.scaled > b.scaled ? 1 : 0;
       expect(Math.sign(compareDecimals(read(a.text), read(b.text)))).toBe(order);

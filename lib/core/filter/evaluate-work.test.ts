@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { INCOMPLETE_TERM, termsOf } from "../search/terms.ts";
@@ -46,7 +46,7 @@ test("a payload is decoded at most once for all filters, and only if needed", ()
   expect(decoded).toBe(1);
 });
 
-test("payload numbers compare exactly at any scale", () => {
+test("payload numbers compare exactly at any scale", async () => {
   const number = fc.tuple(
     fc.oneof(
       fc.bigInt({ min: -20n, max: 20n }),
@@ -55,7 +55,7 @@ test("payload numbers compare exactly at any scale", () => {
     ),
     fc.integer({ min: 0, max: 20 }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(number, number, ([a, scaleA], [b, scaleB]) => {
       const [left, right] = [a * 10n ** BigInt(20 - scaleA), b * 10n ** BigInt(20 - scaleB)];
       const event = payload(`{"n":${a}e-${scaleA}}`);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { ANY_ELEMENT } from "../search/terms.ts";
@@ -344,8 +344,8 @@ describe("fuzzed input", () => {
     fc.string({ unit: "binary", maxLength: 80 }),
   );
 
-  test("always yields a tree or errors positioned within the text", { tags: "slow" }, () => {
-    fc.assert(
+  test("always yields a tree or errors positioned within the text", { tags: "slow" }, async () => {
+    await fc.assert(
       fc.property(text, (source) => {
         const parsed = parseFilter(source);
         const positions = parsed.ok

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { ANY_ELEMENT } from "../search/terms.ts";
@@ -126,9 +126,9 @@ const tree = fc.letrec<{ filter: Filter; other: Filter }>((tie) => {
   };
 }).filter;
 
-test("every printed tree parses back to the same tree", { tags: "slow" }, () => {
+test("every printed tree parses back to the same tree", { tags: "slow" }, async () => {
   let read = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(tree, (filter) => {
       const printed = printFilter(filter);
       const parsed = parseFilter(printed);
@@ -144,7 +144,7 @@ test("every printed tree parses back to the same tree", { tags: "slow" }, () => 
   expect(read).toBeGreaterThan(1_600);
 });
 
-test("every parsed filter prints within the size limit and parses back to the same tree", () => {
+test("every parsed filter prints within the size limit and parses back to the same tree", async () => {
   const word = fc.constantFrom(
     ...'type = x|source:"a*b"|-tags:noise|NOT|AND|OR|(|)|((|))|data.a[*]."b c" >= -1.50e3|data.n:5|ext.n != 05'.split(
       "|",
@@ -154,7 +154,7 @@ test("every parsed filter prints within the size limit and parses back to the sa
     ),
   );
   let read = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(word, { maxLength: 30 }), (words) => {
       const parsed = parseFilter(words.join(" "));
       if (!parsed.ok) return;

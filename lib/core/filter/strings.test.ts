@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { encodeUtf8 } from "../encoding/utf8.ts";
@@ -16,8 +16,8 @@ function byteOrder(a: string, b: string): number {
   return left.length - right.length;
 }
 
-test("strings compare in UTF-8 byte order", () => {
-  fc.assert(
+test("strings compare in UTF-8 byte order", async () => {
+  await fc.assert(
     fc.property(text, text, (a, b) => {
       expect(Math.sign(compareStrings(a, b))).toBe(Math.sign(byteOrder(a, b)));
     }),
@@ -26,10 +26,10 @@ test("strings compare in UTF-8 byte order", () => {
   expect(compareStrings("\uffff", "😀")).toBeLessThan(0);
 });
 
-test("a glob matches its runs in order, without overlap", () => {
+test("a glob matches its runs in order, without overlap", async () => {
   const unit = fc.constantFrom("a", "b", ".");
   const run = fc.string({ unit, maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.string({ unit, maxLength: 12 }),
       fc.array(run, { minLength: 2, maxLength: 5 }),
@@ -42,12 +42,12 @@ test("a glob matches its runs in order, without overlap", () => {
   );
 });
 
-test("the finder returns the first occurrence, even for long patterns and near matches", () => {
+test("the finder returns the first occurrence, even for long patterns and near matches", async () => {
   const unit = fc.constantFrom("a", "aaaaaaaaaaaaaaaa", "ab", "aab", "b");
   const part = fc.string({ unit, maxLength: 12 });
   const parts = fc.array(part, { maxLength: 4 }).map((each) => each.join(""));
   let found = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(parts, part, parts, fc.boolean(), (before, pattern, after, isThere) => {
       const text = before + (isThere ? pattern : pattern.slice(0, -1)) + after;
       const from = before.length >> 1;

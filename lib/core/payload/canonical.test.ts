@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { encodeUtf8 } from "../encoding/utf8.ts";
@@ -27,8 +27,8 @@ test.each([
   expect(canonical(a) === canonical(b)).toBe(isEqual);
 });
 
-test("any value survives, whatever its spacing", () => {
-  fc.assert(
+test("any value survives, whatever its spacing", async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const json = JSON.stringify(value);
       expect(canonical(JSON.stringify(value, undefined, 2))).toBe(canonical(json));

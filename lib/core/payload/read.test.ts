@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { encodeUtf8 } from "../encoding/utf8.ts";
@@ -227,7 +227,7 @@ function referenceOf(text: string): object {
   return isWithinLimits ? { kind: "json", root: JSON.parse(json), isVerbatim } : { reason: "limits" };
 }
 
-test("agrees with the reference implementation on near-JSON input", { tags: "slow" }, () => {
+test("agrees with the reference implementation on near-JSON input", { tags: "slow" }, async () => {
   const unit = fc.constantFrom(
     ...'{}[]:,"\\0-.e 1'.split(""),
     ...'\\u0000 \\ud83d \\ude00 \\u \\\\ "a": ":" 1e401 9e-400 true null ä \0'.split(" "),
@@ -240,7 +240,7 @@ test("agrees with the reference implementation on near-JSON input", { tags: "slo
     fc.json({ stringUnit: "binary" }),
   );
   let readable = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(nearly, (text) => {
       const expected = referenceOf(text);
       readable += "root" in expected ? 1 : 0;
@@ -251,8 +251,8 @@ test("agrees with the reference implementation on near-JSON input", { tags: "slo
   expect(readable).toBeGreaterThan(2_000);
 });
 
-test("arbitrary and pathological bytes never throw", () => {
-  fc.assert(
+test("arbitrary and pathological bytes never throw", async () => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ maxLength: 400 }),
       fc.constantFrom(undefined, "text/plain", "text/xml", FORM, "text/plain; charset=utf-16"),

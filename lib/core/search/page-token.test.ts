@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { decodeBase64, encodeBase64 } from "../encoding/base64.ts";
 import { type Cursor, decodePageToken, encodePageToken, pageTokenViolations } from "./page-token.ts";
@@ -26,8 +26,8 @@ const QUERY = { filter: "", order: "time desc" };
 const REJECTED = { ok: false, violations: [{ field: "page_token", reason: "INVALID_PAGE_TOKEN" }] };
 
 describe("a page token", () => {
-  test("round-trips its cursor and is URL-safe", () => {
-    fc.assert(
+  test("round-trips its cursor and is URL-safe", async () => {
+    await fc.assert(
       fc.property(cursors, queries, (cursor, query) => {
         const token = encodePageToken(cursor, query);
         expect(token).toMatch(/^[\w-]+$/);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { type CloudEvent } from "../event.ts";
@@ -134,7 +134,7 @@ function leavesOf(value: unknown, path: readonly TermSegment[] = []): [readonly 
     : Object.entries(value).flatMap(([name, member]) => leavesOf(member, [...path, name]));
 }
 
-test("an event has every term required by a condition that it satisfies", () => {
+test("an event has every term required by a condition that it satisfies", async () => {
   const text = fc.oneof(
     fc.string({ maxLength: 40 }),
     fc.string({ unit: "binary", maxLength: 20 }),
@@ -152,7 +152,7 @@ test("an event has every term required by a condition that it satisfies", () => 
       .dictionary(fc.constantFrom("tags", "severitytext", "severitynumber", "ext", "n"), text)
       .map((entries) => new Map(Object.entries(entries))),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(event, json, (attributes, value) => {
       const all = sketch({ ...attributes, data: JSON.stringify(value) });
       expect(has(all, [idTerm(all.id)])).toBe(true);
@@ -178,13 +178,13 @@ const hasNumber = (written: string, from: number, to: number): boolean => {
   return numberTerms(["n", ANY_ELEMENT], from, to).some((term) => terms.has(term));
 };
 
-test("an event has one of the terms of any range that contains one of its numbers", () => {
+test("an event has one of the terms of any range that contains one of its numbers", async () => {
   const number = fc.oneof(
     fc.double({ noNaN: true, noDefaultInfinity: true }),
     fc.integer({ min: -10, max: 5_000_000_000 }),
     fc.constantFrom(0.9999999999999999, 2 ** 31, 2 ** 32 - 0.5, 2 ** 32),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(number, number, (value, other) => {
       expect(hasNumber(String(value), -Infinity, Math.max(value, other))).toBe(true);
       expect(hasNumber(String(value), Math.min(value, other), Infinity)).toBe(true);
@@ -272,13 +272,13 @@ test("an event's terms are capped, and marked incomplete if it has more", () => 
   expect(large.length).toBeLessThan(10);
 });
 
-test("any event's terms are distinct, deterministic 32-bit integers", () => {
+test("any event's terms are distinct, deterministic 32-bit integers", async () => {
   const anything = fc.oneof(
     json.map((value) => JSON.stringify(value)),
     fc.string({ unit: "binary", maxLength: 2_000 }),
     fc.uint8Array({ maxLength: 2_000 }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       anything,
       fc.constantFrom(undefined, "text/plain", "application/json"),

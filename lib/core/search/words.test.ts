@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { WORD_LENGTH, wordsOf } from "./words.ts";
@@ -26,13 +26,13 @@ test.each<readonly [string, readonly string[]]>([
   expect(wordsOf(text)).toEqual(words);
 });
 
-test("surrounding text does not change a text's words, and the ASCII fast path agrees with the general one", () => {
+test("surrounding text does not change a text's words, and the ASCII fast path agrees with the general one", async () => {
   const text = fc.oneof(
     fc.string({ unit: "binary", maxLength: 80 }),
     fc.string({ unit: fc.constantFrom("a", "B", "9", "-", "_", " ", ".", "é", "0"), maxLength: 120 }),
     fc.uuid(),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(text, { maxLength: 5 }), (texts) => {
       const words = texts.flatMap(wordsOf);
       expect(wordsOf(texts.join(" "))).toEqual(words);

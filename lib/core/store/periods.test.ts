@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { subtractAge } from "./age.ts";
@@ -18,7 +18,7 @@ test.each([
   expect(periodSize(retention)).toBe(size);
 });
 
-test("at most 40 periods cover a short retention without gaps, and none leaves its month", () => {
+test("at most 40 periods cover a short retention without gaps, and none leaves its month", async () => {
   const time = fc.integer({ min: 0, max: Date.parse("2100-01-01") });
   const property = fc.property(fc.integer({ min: 1, max: 123 }), time, (days, now) => {
     const retention = { months: 0, days };
@@ -34,7 +34,7 @@ test("at most 40 periods cover a short retention without gaps, and none leaves i
     for (const { from, before } of [late, ...periods])
       expect(new Date(before - 1).getUTCMonth()).toBe(new Date(from).getUTCMonth());
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });
 
 test("a period lacks only what no other covers", () => {

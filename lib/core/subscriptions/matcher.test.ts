@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, vi } from "vitest";
 
 import { createEvaluator } from "../filter/evaluate.ts";
@@ -61,7 +61,7 @@ const event = fc
     }),
   );
 
-it("finds exactly the filters that the evaluator matches, each once", () => {
+it("finds exactly the filters that the evaluator matches, each once", async () => {
   const property = fc.property(fc.array(filter, { minLength: 10, maxLength: 30 }), event, (texts, each) => {
     const filters = ["", ...texts].map((text, index) => [filterOf(text), index] as const);
     const expected = filters
@@ -70,7 +70,7 @@ it("finds exactly the filters that the evaluator matches, each once", () => {
     const match = createMatcher(filters.map(([tree, index]) => [prepareFilter(tree), index]));
     expect(match(examine(each)).toSorted((a, b) => a - b)).toEqual(expected);
   });
-  fc.assert(property, { seed: 1, numRuns: 300 });
+  await fc.assert(property, { seed: 1, numRuns: 300 });
 });
 
 it.each([

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { parseTimestamp } from "../encoding/timestamp.ts";
@@ -105,7 +105,7 @@ describe("a placeholder inside text", () => {
     });
   });
 
-  it("cannot change the structure of the output, whatever the event holds", () => {
+  it("cannot change the structure of the output, whatever the event holds", async () => {
     const text = fc.string({ unit: fc.constantFrom('"', "\\", "${", "}", ":", ",", "\n", "😀", "u0022") });
     const property = fc.property(text, text, fc.jsonValue(), (subject, a, b) => {
       const output = render(
@@ -117,7 +117,7 @@ describe("a placeholder inside text", () => {
       );
       expect(JSON.stringify(JSON.parse(output!))).toBe(JSON.stringify({ text: `<${subject}"${a}>`, b }));
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 });
 

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { decodeBase64, encodeBase64 } from "../encoding/base64.ts";
@@ -24,8 +24,8 @@ const POSITION = {
 };
 
 describe("a tail cursor", () => {
-  test("round-trips, is URL-safe and is unique for each position", () => {
-    fc.assert(
+  test("round-trips, is URL-safe and is unique for each position", async () => {
+    await fc.assert(
       fc.property(positions, topics, (position, topic) => {
         const cursor = encodeTailCursor(position, topic);
         expect(cursor).toMatch(/^[\w-]+$/);
@@ -67,8 +67,8 @@ describe("a tail cursor", () => {
     expect(encodeTailCursor({ offsets: new Map(), since: Date.now() }, "t").length).toBeLessThan(16);
   });
 
-  test("is rejected for another topic", () => {
-    fc.assert(
+  test("is rejected for another topic", async () => {
+    await fc.assert(
       fc.property(positions, topics, topics, (position, topic, other) => {
         fc.pre(topic !== other);
         expect(decodeTailCursor(encodeTailCursor(position, topic), other)).toMatchObject(REJECTED);
@@ -85,8 +85,8 @@ describe("a tail cursor", () => {
     }
   });
 
-  test("is rejected if it is arbitrary text", () => {
-    fc.assert(
+  test("is rejected if it is arbitrary text", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         expect(decodeTailCursor(text, "t")).toMatchObject(REJECTED);
       }),

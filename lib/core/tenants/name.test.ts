@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import {
@@ -81,8 +81,8 @@ test.each([
   expect(parseTenantName(formatTenantName(text)).ok).toBe(false);
 });
 
-test("every name gives back the tenant that it was made for", () => {
-  fc.assert(
+test("every name gives back the tenant that it was made for", async () => {
+  await fc.assert(
     fc.property(ids, (tenant) => {
       const id = qualifiedId(tenant, "main");
       const delivery = formatChildName("deliveries", id, 7n);

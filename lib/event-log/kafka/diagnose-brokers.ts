@@ -1,4 +1,5 @@
-import { type metadataV12, ResponseError } from "@platformatic/kafka";
+import { ResponseError } from "@platformatic/kafka";
+import type { metadataV12 } from "@platformatic/kafka/apis";
 
 import { type Finding } from "#runtime/finding.ts";
 

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { finishAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
@@ -24,12 +24,12 @@ function pendingRecord(
 }
 
 describe("the next batch", () => {
-  test("takes each partition's oldest records, in order, within the topic's size limit", () => {
+  test("takes each partition's oldest records, in order, within the topic's size limit", async () => {
     const waiting = fc.array(
       fc.record({ partition: fc.nat(3), bytes: fc.integer({ min: 1, max: 500 }), alone: fc.boolean() }),
       { maxLength: 60 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(waiting, (shapes) => {
         const records = shapes.map(({ partition, bytes, alone }) => pendingRecord(partition, bytes, alone));
         const batch = nextBatch(records, 1_000);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { type IndexRange } from "./catalog/indices.ts";
@@ -13,10 +13,10 @@ test("days within the retention get an index each", () => {
   expect(planIndex(WEEK, [], TODAY - 7, TODAY).name).toBe("weir-events-2026.12.19-2026.12.19");
 });
 
-test("any days get few indices, which do not overlap, and are found again by name", () => {
+test("any days get few indices, which do not overlap, and are found again by name", async () => {
   const near = fc.integer({ min: TODAY - 100, max: TODAY + 100 });
   const day = fc.oneof(near, fc.integer({ min: ALL_DAYS.firstDay, max: ALL_DAYS.endDay - 1 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(day, { minLength: 400, maxLength: 400 }), (days) => {
       const indices: IndexRange[] = [];
       for (const each of days)

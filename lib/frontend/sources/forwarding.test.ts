@@ -1,5 +1,5 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { parseFilter, parseStoredFilter } from "#core/filter/parse.ts";
@@ -29,9 +29,9 @@ describe("restrictToSource", () => {
     expect(restrictToSource(filter, NAME)).toBe(restricted);
   });
 
-  it("keeps a valid filter within the source, and an invalid one invalid", () => {
+  it("keeps a valid filter within the source, and an invalid one invalid", async () => {
     const word = fc.constantFrom("OR", "AND", "NOT", "-", "(", ")", '"', "type = a", "id:*", CONDITION);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(word, { maxLength: 6 }), (words) => {
         const filter = words.join(" ");
         const restricted = restrictToSource(filter, NAME);

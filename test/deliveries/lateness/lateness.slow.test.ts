@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, describe, expect, test } from "vitest";
 
 import { type ProblemNotice } from "#core/alerts/event.ts";
@@ -77,14 +77,16 @@ describe("Weir agrees with the ledger about late deliveries", () => {
     async (each) => {
       const settings = anySettings(each.kind, each.ordered);
       await fc.assert(
-        fc.asyncProperty(settings, anyHistory, async (...input) => void (await run(...input))),
+        fc.property(settings, anyHistory, async (chosen, history) => void (await run(chosen, history))),
         {
           seed: SEED * kinds.length + kinds.indexOf(each),
           numRuns: RUNS,
-          unbiased: true,
-          includeErrorInReport: true,
-          interruptAfterTimeLimit: TIME_LIMIT_MS,
-          markInterruptAsFailure: true,
+          noDefaultPlugins: true,
+          plugins: [
+            fc.unbiased(),
+            fc.interruptAfterTimeLimit(TIME_LIMIT_MS, { failOnInterrupt: true }),
+            fc.defaultReporter({ includeErrorInReport: true }),
+          ],
         },
       );
     },

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 // Times are in hours. Time passes in whole hours and every limit lies between two, so neither the jitter of a retry nor
 // the real duration of a run decides anything. Only a rate needs milliseconds, so a run with limits stops the clock.

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, it } from "vitest";
 
 import { type Database } from "#postgres/db/pool.ts";
@@ -59,16 +59,21 @@ export function testAgainstModel(seed: number, defaultRuns: number): Compare {
 
   // Shrinking a failure takes hundreds of runs.
   const timeout = 300_000 + numRuns * 5_000;
-  const agree = async (...input: Parameters<Compare>): Promise<void> => void (await compare(...input));
-  const options = { numRuns, unbiased: true, includeErrorInReport: true };
+  const agree = async (settings: Settings, commands: readonly Command[]): Promise<void> =>
+    void (await compare(settings, commands));
+  const options = {
+    numRuns,
+    noDefaultPlugins: true,
+    plugins: [fc.unbiased(), fc.defaultReporter({ includeErrorInReport: true })],
+  };
   it.each(KINDS)(`a %s subscription behaves like the model, with the seed ${seed}`, { timeout }, (kind) =>
-    fc.assert(fc.asyncProperty(anySettings(kind), anyCommands, agree), {
+    fc.assert(fc.property(anySettings(kind), anyCommands, agree), {
       ...options,
       seed: seed * KINDS.length + KINDS.indexOf(kind),
     }),
   );
   it(`limits and turns keep their promises, with the seed ${seed}`, { timeout }, () =>
-    fc.assert(fc.asyncProperty(anySharingSettings, anySharingCommands, agree), {
+    fc.assert(fc.property(anySharingSettings, anySharingCommands, agree), {
       ...options,
       seed,
       numRuns: Math.max(numRuns, MIN_SHARING_RUNS),
@@ -80,7 +85,7 @@ export function testAgainstModel(seed: number, defaultRuns: number): Compare {
     const settings: Settings = { kind: "pull", ordered: false, maxAge: undefined, delays: [0.5] };
     const wait: Command = { do: "begin attempts", limit: 2, keepsWaiting: true };
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         anyCommands,
         async (commands) => void (await run(db, clock, settings, [wait, ...commands], taken)),
       ),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { type Database } from "#postgres/db/pool.ts";
@@ -40,11 +40,11 @@ function holds<T>(
 ): void {
   it.each(Object.entries(examples))("%s", (_, input) => expect(property(input)).resolves.toBeUndefined());
   it(`in random sequences, with the seed ${SEED}`, { timeout: 300_000 + RUNS * 5_000 }, () =>
-    fc.assert(fc.asyncProperty(inputs, property), {
+    fc.assert(fc.property(inputs, property), {
       seed: SEED,
       numRuns: RUNS,
-      unbiased: true,
-      includeErrorInReport: true,
+      noDefaultPlugins: true,
+      plugins: [fc.unbiased(), fc.defaultReporter({ includeErrorInReport: true })],
     }),
   );
 }

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { SEED } from "../../support/seed.ts";
@@ -120,9 +120,9 @@ it.each([false, true])(
 it.each(PAIRS.filter(([, { settings }]) => settings.kind !== "push" || settings.sharing === undefined))(
   `%s behaves like the model, with the seed ${SEED}`,
   async (_, { settings, demand, keys }, number) => {
-    const [sample] = fc.sample(
+    const [sample] = await fc.sample<readonly Command[]>(
       anySharingCommands.filter(({ length }) => length >= 60),
-      { seed: SEED * PAIRS.length + number, numRuns: 1, unbiased: true },
+      { seed: SEED * PAIRS.length + number, numRuns: 1, plugins: [fc.unbiased()] },
     );
     const commands = sample!.slice(0, 60).flatMap((command, index): Command | [] => {
       if (command.do === "set delay" || command.do === "set sharing") return [];

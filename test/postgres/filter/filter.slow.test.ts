@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
@@ -27,7 +27,7 @@ const RUNS = 1_000;
 let stored: readonly { readonly offset: number; readonly examined: ExaminedEvent }[];
 
 beforeAll(async () => {
-  const [events = []] = fc.sample(storedEvents(EVENTS), 1);
+  const [events = []] = await fc.sample(storedEvents(EVENTS), { numRuns: 1 });
   const half = events.length / 2;
   const written: StoredEvent[] = [];
   for (const part of [events.slice(0, half), events.slice(half)])
@@ -58,7 +58,7 @@ function fulfils(terms: ReadonlySet<number>, required: RequiredTerms): boolean {
 test("every match has the filter's required terms, and the SQL lookup finds all events that have them", async () => {
   let [narrowing, selective] = [0, 0];
   await fc.assert(
-    fc.asyncProperty(filters, async (filter) => {
+    fc.property(filters, async (filter) => {
       const required = requiredTerms(filter);
       if (required === undefined) return;
       const matches = createEvaluator(filter);
@@ -95,8 +95,7 @@ test("conditions on the payload agree with the evaluator, alone and combined, al
     async () => void (await suite.db.pool.query(`delete from events.event where "offset" >= ${EVENTS}`)),
   );
   const all = [...stored.map(({ examined }) => examined), ...large.map((each) => examine(each))];
-  const conditions = fc
-    .sample(filters, { seed: 1, numRuns: 600 })
+  const conditions = (await fc.sample(filters, { seed: 1, numRuns: 600 }))
     .flatMap((filter) => conditionsOf(filter))
     .filter((each) => each.kind !== "text" && each.field.kind === "data")
     .map((filter) => ({ filter, isSatisfied: all.some((each) => createEvaluator(filter)(each, NOW)) }));
@@ -113,7 +112,7 @@ test("conditions on the payload agree with the evaluator, alone and combined, al
   }));
   let splitting = 0;
   await fc.assert(
-    fc.asyncProperty(filter, async (each) => {
+    fc.property(filter, async (each) => {
       const matches = createEvaluator(each);
       const expected = all
         .filter((event) => matches(event, NOW))
@@ -167,7 +166,7 @@ test("part of a payload value is found however the payload spells it", async () 
       Buffer.from(String(new URLSearchParams(JSON.parse(json)))),
     ],
   ];
-  const events = fc.sample(spelled, 400).map((json, index) => {
+  const events = (await fc.sample(spelled, { numRuns: 400 })).map((json, index) => {
     const [datacontenttype, data] = encodings[index % encodings.length]!(json);
     return sketchEvent({ offset: BigInt(EVENTS + index), datacontenttype, data });
   });
@@ -179,7 +178,7 @@ test("part of a payload value is found however the payload spells it", async () 
   const run = fc.string({ unit: character, maxLength: 2 });
   let found = 0;
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.oneof(
         fc.tuple(run, run),
         run.map((each) => ["", each, ""]),

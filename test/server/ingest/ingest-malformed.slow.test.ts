@@ -1,6 +1,6 @@
 import { toBinary, toJsonString } from "@bufbuild/protobuf";
 import { ConnectError } from "@connectrpc/connect";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { CreateEventRequestSchema, IngestService } from "#gen/weir/v1/ingest_pb.ts";
@@ -83,7 +83,7 @@ describe.each(Object.entries(ENDPOINTS))("any input over %s", (_, endpoint) => {
       fc.json().map((text) => Buffer.from(text)),
     );
     await fc.assert(
-      fc.asyncProperty(bodies, async (body) => {
+      fc.property(bodies, async (body) => {
         const { status, text } = await send(endpoint, body);
         // 501: the mutation happened to ask for an unsupported stage.
         expect([200, 400, 413, 415, 429, 501]).toContain(status);

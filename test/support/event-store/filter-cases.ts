@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { type CloudEvent, type EventData, type StoredEvent } from "#core/event.ts";
 import { type Condition, type Field, type Filter, type Operator, type Segment } from "#core/filter/tree.ts";

@@ -1,12 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import {
-  Admin,
-  type ClusterPartitionMetadata,
-  ConfigResourceTypes,
-  describeConfigsV4,
-  metadataV12,
-} from "@platformatic/kafka";
+import { Admin, type ClusterPartitionMetadata, ConfigResourceTypes } from "@platformatic/kafka";
+import { describeConfigsV4, metadataV12 } from "@platformatic/kafka/apis";
 
 import { isProtocolError } from "#event-log/kafka/platformatic/errors.ts";
 

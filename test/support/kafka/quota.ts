@@ -1,4 +1,5 @@
-import { Admin, type alterClientQuotasV1 } from "@platformatic/kafka";
+import { Admin } from "@platformatic/kafka";
+import type { alterClientQuotasV1 } from "@platformatic/kafka/apis";
 import { vi } from "vitest";
 
 /** Limits how many bytes a second the clients with this id may read, until the result is disposed of. */

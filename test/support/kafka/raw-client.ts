@@ -1,13 +1,11 @@
+import { type Connection, ConnectionPool, FindCoordinatorKeyTypes } from "@platformatic/kafka";
 import {
   alterPartitionReassignmentsV0,
-  type Connection,
-  ConnectionPool,
-  FindCoordinatorKeyTypes,
   findCoordinatorV4,
   joinGroupV9,
   offsetCommitV8,
   syncGroupV5,
-} from "@platformatic/kafka";
+} from "@platformatic/kafka/apis";
 
 import { MEMBERSHIP } from "#event-log/kafka/adapter.ts";
 

@@ -3,12 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import {
   Admin,
   ConfigResourceTypes,
-  type consumerGroupDescribeV0,
   FetchIsolationLevels,
   FindCoordinatorKeyTypes,
   IncrementalAlterConfigOperationTypes,
   UnsupportedApiError,
 } from "@platformatic/kafka";
+import type { consumerGroupDescribeV0 } from "@platformatic/kafka/apis";
 
 import { type AdminSession, type AdminSessionOptions, TopicMissingError } from "../adapter.ts";
 import { toDescriptions } from "../admin/describe-topic.ts";

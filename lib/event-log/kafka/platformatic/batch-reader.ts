@@ -6,8 +6,8 @@ import { type ReceivedRecord, type RecordHeader, type TopicPartition } from "../
 import { KafkaError } from "../errors.ts";
 import { LENGTH_PREFIX_BYTES, MAGIC } from "./record-batch.ts";
 
-// Decodes record batches (Kafka protocol guide, Record batch). The library's decoder makes about fifty objects per
-// record, and they all live until the record is stored. Collecting them would take a third of a worker's CPU time.
+// Decodes record batches (Kafka protocol guide, Record batch). The library's decoder makes three objects for every
+// header. They all live until the record is stored, which makes them expensive to collect.
 
 /** A record batch from a Fetch response. */
 export interface RecordBatch {

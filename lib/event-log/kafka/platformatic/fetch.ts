@@ -4,14 +4,9 @@ import {
   type ClusterTopicMetadata,
   type Connection,
   createAPI,
-  fetchV12,
-  fetchV13,
-  fetchV14,
-  fetchV15,
-  fetchV16,
-  fetchV17,
   type Reader,
 } from "@platformatic/kafka";
+import { fetchV12, fetchV13, fetchV14, fetchV15, fetchV16, fetchV17 } from "@platformatic/kafka/apis";
 
 import { type AbortedTransaction } from "../aborted-transactions.ts";
 import { KafkaError } from "../errors.ts";

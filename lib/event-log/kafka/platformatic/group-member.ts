@@ -1,4 +1,5 @@
-import { Consumer, type offsetCommitV9 } from "@platformatic/kafka";
+import { Consumer } from "@platformatic/kafka";
+import type { offsetCommitV9 } from "@platformatic/kafka/apis";
 
 import { type Member } from "../../consumer/member.ts";
 import { inconsistentGroup, MEMBERSHIP, type MemberOptions, TopicMissingError } from "../adapter.ts";

@@ -4,10 +4,10 @@ import {
   type Broker,
   type Connection,
   type ConnectionPool,
-  metadataV12,
   MultipleErrors,
   ResponseError,
 } from "@platformatic/kafka";
+import { metadataV12 } from "@platformatic/kafka/apis";
 
 import { askAnyBroker } from "../any-broker.ts";
 import { readCurrentMetadata } from "../current-metadata.ts";

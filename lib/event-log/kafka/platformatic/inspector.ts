@@ -1,4 +1,5 @@
-import { Admin, type createTopicsV7, type metadataV12, ResponseError } from "@platformatic/kafka";
+import { Admin, ResponseError } from "@platformatic/kafka";
+import type { createTopicsV7, metadataV12 } from "@platformatic/kafka/apis";
 
 import { MEMBERSHIP } from "../adapter.ts";
 import { type NewTopic } from "../admin/kafka-admin.ts";

@@ -1,12 +1,5 @@
-import {
-  type Base,
-  type Connection,
-  FetchIsolationLevels,
-  type listOffsetsV9,
-  type metadataV12,
-  type offsetForLeaderEpochV4,
-  UnsupportedApiError,
-} from "@platformatic/kafka";
+import { type Base, type Connection, FetchIsolationLevels, UnsupportedApiError } from "@platformatic/kafka";
+import type { listOffsetsV9, metadataV12, offsetForLeaderEpochV4 } from "@platformatic/kafka/apis";
 
 import { type Leadership, TopicMissingError } from "../adapter.ts";
 import { isRefusal, KafkaError } from "../errors.ts";

@@ -10,7 +10,7 @@ import {
 import { TopicMissingError } from "../adapter.ts";
 import { unknownTopic } from "./errors.ts";
 
-const VERSION = "2.15.0";
+const VERSION = "2.20.0";
 
 if (clientSoftwareVersion !== VERSION) {
   throw new Error(

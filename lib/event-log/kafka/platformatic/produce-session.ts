@@ -1,16 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import {
-  Base,
-  type Broker,
-  createAPI,
-  type initProducerIdV5,
-  produceV10,
-  produceV11,
-  produceV9,
-  ResponseError,
-  Writer,
-} from "@platformatic/kafka";
+import { Base, type Broker, createAPI, ResponseError, Writer } from "@platformatic/kafka";
+import { type initProducerIdV5, produceV10, produceV11, produceV9 } from "@platformatic/kafka/apis";
 
 import {
   type PartitionResponse,

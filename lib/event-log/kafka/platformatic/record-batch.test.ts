@@ -1,5 +1,5 @@
 import { Reader, readRecordsBatch } from "@platformatic/kafka";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { asReceived } from "#core/testing/record-message.ts";
@@ -30,7 +30,7 @@ test.each(["none", "gzip", "zstd"] as const)(
   "a record batch round-trips with %s compression",
   async (compression) => {
     await fc.assert(
-      fc.asyncProperty(records, async (given) => {
+      fc.property(records, async (given) => {
         const batch = readRecordsBatch(Reader.from(await encodeRecordBatch(given, state, compression)));
         expect(batch).toMatchObject({
           magic: 2,
@@ -70,7 +70,7 @@ test.each(["none", "gzip", "zstd"] as const)(
   "our reader agrees with the library's on %s",
   async (compression) => {
     await fc.assert(
-      fc.asyncProperty(records, async (given) => {
+      fc.property(records, async (given) => {
         const encoded = await encodeRecordBatch(given.slice(0, 20), state, compression);
         const expected = readRecordsBatch(Reader.from(encoded));
         const [batch] = readBatches(encoded, partition);
@@ -96,7 +96,7 @@ test.each(["none", "gzip", "zstd"] as const)(
 );
 
 test("the reader leaves out a truncated last batch, and rejects a batch with missing records", async () => {
-  const batch = await encodeRecordBatch(fc.sample(record, { numRuns: 2, seed: 1 }), state, "none");
+  const batch = await encodeRecordBatch(await fc.sample(record, { numRuns: 2, seed: 1 }), state, "none");
   for (const length of [0, 5, 12, batch.length - 1])
     expect(readBatches(Buffer.concat([batch, batch.subarray(0, length)]), partition)).toHaveLength(1);
   batch.writeInt32BE(3, 57);
@@ -105,7 +105,7 @@ test("the reader leaves out a truncated last batch, and rejects a batch with mis
 
 test("a record's size is exact on its own and within the shared overhead in a larger batch", async () => {
   await fc.assert(
-    fc.asyncProperty(records, async (given) => {
+    fc.property(records, async (given) => {
       const alone = await encodeRecordBatch(given.slice(0, 1), state, "none");
       expect(alone.length).toBe(BATCH_OVERHEAD + recordSize(given[0]!));
       const together = await encodeRecordBatch(given, state, "none");

@@ -9,8 +9,8 @@ import { writeUtf8 } from "#core/encoding/utf8.ts";
 import { type Compression } from "../adapter.ts";
 import { type OutgoingRecord } from "../../log.ts";
 
-// Encodes record batches (Kafka protocol guide, Record batch). The library's encoder is too slow for ingest: it
-// allocates about fifty buffers per record and concatenates them twice.
+// Encodes record batches (Kafka protocol guide, Record batch). The library's encoder needs a buffer for every header's
+// name and value, and so takes nearly twice the CPU time.
 
 /** The idempotence fields of a batch. */
 export interface ProducerState {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, expect, test, vi } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
@@ -34,7 +34,7 @@ const suite = useDatabase();
 let matching: Oracle;
 
 beforeAll(async () => {
-  const [events = []] = fc.sample(storedEvents(200), 1);
+  const [events = []] = await fc.sample(storedEvents(200), { numRuns: 1 });
   const { written } = await transaction(suite.db, (tx) => insertEvents(tx, events));
   matching = createOracle(written);
   await suite.db.pool.query("analyze events.event");
@@ -55,7 +55,7 @@ test("a page has the matches after the cursor, in order, with any plan", async (
   });
   const inputs = fc.tuple(optionalFilter, order, fc.integer({ min: 1, max: 60 }), fc.nat(300), cuts, scans);
   await fc.assert(
-    fc.asyncProperty(inputs, async ([filter, by, limit, from, cut, chosenScans]) => {
+    fc.property(inputs, async ([filter, by, limit, from, cut, chosenScans]) => {
       const start = matching(undefined, by)[from];
       const pageQuery = { filter, now: NOW, order: by, after: start && cursorOf(start), limit };
       const expected = offsetsOf(matching(filter, by, pageQuery.after).slice(0, limit));
@@ -93,7 +93,7 @@ test("with too many matches, facets count a sample of the newest", async () => {
   const fields = FACET_FIELDS;
   const candidates = fc.constantFrom(5, 50);
   await fc.assert(
-    fc.asyncProperty(optionalFilter, candidates, async (filter, max) => {
+    fc.property(optionalFilter, candidates, async (filter, max) => {
       const sample = Math.ceil(max / 3);
       const query = { filter, now: NOW, fields, candidates: max, sample, values: 20 };
       const facets = await facetEvents(suite.db, query);

@@ -1,6 +1,6 @@
 import { once } from "node:events";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { type EventOrder, type SearchQuery } from "#core/store/search.ts";
@@ -27,7 +27,8 @@ let db: Database;
 let matching: Oracle;
 
 beforeAll(async () => {
-  const { written } = await transaction(suite.db, (tx) => insertEvents(tx, haystack()));
+  const events = await haystack();
+  const { written } = await transaction(suite.db, (tx) => insertEvents(tx, events));
   matching = createOracle(written);
   await suite.db.pool.query("analyze events.event");
   db = openDatabase(suite.url, { settings: SEARCH_SETTINGS });
@@ -39,7 +40,7 @@ const orders = fc.constantFrom<EventOrder[]>("time", "time desc");
 test("slices of any size, counted or estimated, give the evaluator's matches", async () => {
   const sliceSizes = fc.constantFrom(1, 30, 101, 150, 250, 2 ** 32 - 1);
   await fc.assert(
-    fc.asyncProperty(haystackFilters, orders, sliceSizes, async (filter, order, hint) => {
+    fc.property(haystackFilters, orders, sliceSizes, async (filter, order, hint) => {
       const batches = await Array.fromAsync(
         exportEvents(db, { ...ALL, filter, order, hint }, { ms: 60_000, minRows: 1 }),
       );

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, expect, test } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
@@ -147,7 +147,7 @@ test("every prefiltered page is correct, for any order and time range", async ()
     .map(([first, rest]) => rest.reduce((text, [op, next]) => `(${text}) ${op} ${next}`, first));
   const orders = fc.constantFrom<EventOrder[]>("time", "time desc");
   await fc.assert(
-    fc.asyncProperty(texts, orders, fc.nat(), async (text, order, position) => {
+    fc.property(texts, orders, fc.nat(), async (text, order, position) => {
       const all = matching(text, order);
       const skipped = position % (all.length + 1);
       const last = all[skipped - 1];

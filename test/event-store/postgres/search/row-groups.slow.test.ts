@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, expect, test } from "vitest";
 
 import { toErased } from "#core/erasures/erased.ts";
@@ -41,11 +41,11 @@ async function storeAll(events: readonly StoredEvent[], end: number): Promise<vo
 
 beforeAll(async () => {
   // Events with incomplete terms are tested separately.
-  const [events = []] = fc.sample(
+  const [events = []] = await fc.sample(
     storedEvents(2 * EVENTS).map((all) =>
       all.filter((each) => !examine(each).terms().has(INCOMPLETE_TERM)).slice(0, EVENTS),
     ),
-    1,
+    { numRuns: 1 },
   );
   const middle = events[EVENTS / 2]!.position.offset;
   await storeAll(
@@ -91,7 +91,7 @@ test("row groups plus ungrouped rows give exactly the events that a filter match
   expect(stored.length).toBeGreaterThan(EVENTS / 2);
   let [supported, some] = [0, 0];
   await fc.assert(
-    fc.asyncProperty(fc.option(filters, { nil: undefined, freq: 20 }), async (filter) => {
+    fc.property(fc.option(filters, { nil: undefined, freq: 20 }), async (filter) => {
       const [found] = (await findInGroups(suite.db, { sets: [{ filter, fields: COLUMNS }], now: NOW })) ?? [];
       if (found === undefined) return;
       const counts = expected(filter);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
@@ -19,8 +19,8 @@ const shape = ({ event }: StoredEvent): bigint => shapeOf(event, readPayload(eve
 test(
   "a prefilter passes every match, and treats all events with one shape or source alike",
   { tags: "slow", timeout: 120_000 },
-  () => {
-    const [sample = []] = fc.sample(storedEvents(300), 1);
+  async () => {
+    const [sample = []] = await fc.sample(storedEvents(300), { numRuns: 1 });
     const random = sample.filter(({ event }) => (event.data?.bytes.byteLength ?? 0) < 10_000);
     const plain = stored({});
     // Each variant differs from a plain event in one field, so many share a shape unless that field is part of it.
@@ -35,7 +35,7 @@ test(
       .map((each) => ({ examined: examine(each), shape: shape(each), source: each.event.source }));
     expect(new Set(events.map((each) => each.shape)).size).toBeLessThan(events.length / 3);
     let prefiltered = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(filters, (filter) => {
         const matches = createEvaluator(filter);
         for (const prefilter of prefiltersOf(filter)) {

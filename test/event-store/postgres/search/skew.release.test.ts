@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, expect, test } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
@@ -81,7 +81,7 @@ test("a receive_time filter finds all matches in time order, however skewed they
   const examined = EVENTS.map((each) => examine(each));
   const orders = fc.constantFrom<EventOrder[]>("time", "time desc");
   await fc.assert(
-    fc.asyncProperty(texts, orders, fc.nat(), async (text, order, position) => {
+    fc.property(texts, orders, fc.nat(), async (text, order, position) => {
       const query = { filter: filterOf(text), now: NOW };
       const matches = createEvaluator(query.filter);
       const all = examined.filter((each) => matches(each, NOW)).map(({ stored }) => stored);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type pg from "pg";
 import { beforeAll, expect, test } from "vitest";
 
@@ -34,7 +34,7 @@ let matching: Oracle;
 
 // Groups that overlap in time, one that lacks its subjects, erased events, and a last step that is not grouped.
 beforeAll(async () => {
-  const [sampled = []] = fc.sample(storedEvents(EVENTS), 1);
+  const [sampled = []] = await fc.sample(storedEvents(EVENTS), { numRuns: 1 });
   const events = sampled.map((each, index) => ({
     ...each,
     event: { ...each.event, id: `e${index}`, ...(index === 100 && { subject: `paid${"s".repeat(300)}` }) },
@@ -77,7 +77,7 @@ test("with the times that row groups give for part of a subject, a search finds 
     pool: fc.nat(pools.length - 1),
   });
   await fc.assert(
-    fc.asyncProperty(cases, async ({ runs, other, order, skipped, limit, wanted, pool }) => {
+    fc.property(cases, async ({ runs, other, order, skipped, limit, wanted, pool }) => {
       const db = pools[pool]!;
       const glob: Filter = { kind: "glob", field: { kind: "string", name: "subject" }, runs };
       const filter: Filter = other

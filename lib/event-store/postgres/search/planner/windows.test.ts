@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { filterOf } from "#core/testing/event-sketch.ts";
@@ -151,7 +151,7 @@ test("without statistics, the plan is a bitmap scan", () => {
   expect(scansOf(chooseWindows(query(terms(0)), storeOf()))).toBe("bitmap");
 });
 
-test("the windows cover the whole range exactly once and in order, whatever the statistics", () => {
+test("the windows cover the whole range exactly once and in order, whatever the statistics", async () => {
   const moment = (none: number) => fc.option(fc.integer({ min: -MONTH, max: 5 * MONTH }), { nil: none });
   const required = fc.constantFrom<RequiredTerms>(
     ...[0, 1, 2, 3, 4, 9].map((term) => ({ kind: "terms" as const, all: [term] })),
@@ -200,7 +200,7 @@ test("the windows cover the whole range exactly once and in order, whatever the 
         }),
       ),
     );
-  fc.assert(
+  await fc.assert(
     fc.property(request, periods, (each, statistics) => {
       const windows = chooseWindows(query(each.required, each), storeOf(...statistics));
       const oldestFirst = each.isNewestFirst ? windows.toReversed() : windows;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { compareStrings } from "#core/filter/strings.ts";
@@ -8,11 +8,11 @@ import { Dictionary } from "./dictionary.ts";
 const texts = (maxLength: number) =>
   fc.string({ unit: fc.constantFrom("a", "b", "ü", "\ue000", "😀"), maxLength });
 
-test("a dictionary gives each value one code as it grows, and orders and searches the values like strings", () => {
+test("a dictionary gives each value one code as it grows, and orders and searches the values like strings", async () => {
   const columns = fc.array(fc.array(texts(7), { minLength: 1, maxLength: 300, size: "max" }), {
     maxLength: 4,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(columns, texts(2), (added, part) => {
       const dictionary = new Dictionary();
       const distinct = [...new Set(added.flat())];
