@@ -5,11 +5,11 @@
   <dependencies>
     <dependency>
       <groupId>org.keycloak</groupId><artifactId>keycloak-quarkus-dist</artifactId>
-      <version>26.7.3</version><type>zip</type>
+      <version>26.8.4</version><type>zip</type>
       <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
     </dependency>
   </dependencies>
   <build><plugins><plugin>
-    <groupId>org.apache.maven.plugins</groupId><artifactId>maven-dependency-plugin</artifactId><version>3.8.1</version>
+    <groupId>org.apache.maven.plugins</groupId><artifactId>maven-dependency-plugin</artifactId><version>3.11.0</version>
   </plugin></plugins></build>
 </project>
