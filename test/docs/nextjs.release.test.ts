@@ -32,7 +32,7 @@ const PACKAGES = [
   "tsx@4.23.18",
   "typescript@5.9.3",
   "@types/node@20.19.43",
-  "@types/react@19.3.4",
+  "@types/react@19.3.5",
   "@types/react-dom@19.3.0",
 ];
 const NEXT = "../node_modules/next/dist/bin/next";

@@ -16,7 +16,7 @@ const PAGES = [
   "docs/guides/nestjs.md",
   "docs/reference/delivery-topics.md",
 ];
-const NEST = ["common", "core", "testing"].map((name) => `@nestjs/${name}@12.8.0`);
+const NEST = ["common", "core", "testing"].map((name) => `@nestjs/${name}@12.9.0`);
 const CONSUMER_SCOPES = "deliveries.pull:imports deliveries.pull:failed-imports";
 
 /** The files that the guide leaves to the reader. An import lasts until the standard input ends. */
@@ -49,7 +49,7 @@ let weir: Weir;
 let client: WeirClient;
 let env: Record<string, string>;
 beforeAll(async () => {
-  project = stack.use(await installPackedSdk([...NEST, "reflect-metadata@0.2.2", "rxjs@7.8.2", "zod@4.7.2"]));
+  project = stack.use(await installPackedSdk([...NEST, "reflect-metadata@0.2.2", "rxjs@7.8.2", "zod@4.7.4"]));
   for (const { text } of PAGES.flatMap(blocksOf).filter(({ language }) => language === "ts"))
     project.write(/^\/\/ (\S+)/.exec(text)![1]!, text);
   for (const [name, text] of Object.entries(APPLICATION)) project.write(name, text);

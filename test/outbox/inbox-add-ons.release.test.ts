@@ -12,11 +12,11 @@ import { runInbox } from "../support/outbox/run-inbox.ts";
 const name = "billing";
 const folder = installForSuite([
   "kysely@0.29.10",
-  "kysely-postgres-js@5.0.1",
-  "postgres@3.4.12",
-  "pg@8.16.3",
-  "typeorm@0.3.27",
-  "typeorm-transactional@0.5.0",
+  "kysely-postgres-js@5.1.0",
+  "postgres@4.4.0",
+  "pg@8.23.1",
+  "typeorm@1.1.4",
+  "typeorm-transactional@0.6.1",
 ]);
 const require = createRequire(join(folder, "index.js"));
 

@@ -28,7 +28,7 @@ let project: ScratchProject;
 let modules = 0;
 beforeAll(async () => {
   project = createProject();
-  await project.install(["zod@4.7.2", "valibot@1.6.0", "@valibot/to-json-schema@1.8.1", "arktype@3.0.7"]);
+  await project.install(["zod@4.7.4", "valibot@1.6.0", "@valibot/to-json-schema@1.8.1", "arktype@3.0.11"]);
 }, INSTALL_MS);
 afterAll(() => project[Symbol.dispose]());
 

@@ -48,7 +48,7 @@ describe("the SDK installs and works", { timeout: INSTALL_MS }, () => {
 
   test("with the schemas of Valibot and ArkType, whose types it infers and which the CLI converts", async () => {
     using project = createProject();
-    await project.install([tarball, "valibot@1.6.0", "@valibot/to-json-schema@1.8.1", "arktype@3.0.7"]);
+    await project.install([tarball, "valibot@1.6.0", "@valibot/to-json-schema@1.8.1", "arktype@3.0.11"]);
     project.write(
       "schemas.ts",
       `import { toStandardJsonSchema } from "@valibot/to-json-schema";

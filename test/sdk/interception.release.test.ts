@@ -12,9 +12,10 @@ const PACKAGES = [
   "nock@15.0.7",
   "nock14@npm:nock@14.0.17",
   "undici@8.14.1",
-  "@opentelemetry/api@1.9.0",
-  "@opentelemetry/instrumentation-undici@0.20.0",
-  "@opentelemetry/sdk-trace-node@2.12.2",
+  "@opentelemetry/api@1.10.0",
+  "@opentelemetry/core@3.2.0",
+  "@opentelemetry/instrumentation-undici@0.37.0",
+  "@opentelemetry/sdk-trace@3.2.0",
 ];
 
 const CASES: [tool: string, printed: RegExp][] = [

@@ -12,8 +12,8 @@ import { installPackedSdk, JEST, type ScratchProject } from "../support/sdk/inst
 import { untilConsuming } from "../support/sdk/running-consumer.ts";
 import { startWorker, type Worker } from "./workerd.ts";
 
-const RUNTIMES = ["bun@1.5.0", "deno@2.9.6", "workerd@1.20261211.1"];
-const TS_JEST = [JEST, "ts-jest@29.4.15", "typescript@5.9.3"];
+const RUNTIMES = ["bun@1.5.0", "deno@2.9.10", "workerd@1.20270101.1"];
+const TS_JEST = [JEST, "ts-jest@29.4.16", "typescript@5.9.3"];
 
 const stack = new AsyncDisposableStack();
 let project: ScratchProject;

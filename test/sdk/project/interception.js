@@ -75,9 +75,12 @@ const TOOLS = {
   "a private CA": () => useDispatcher(({ Agent }) => new Agent({ connect: { ca: cert } })),
   "an unknown CA"() {},
   async OpenTelemetry() {
-    const { NodeTracerProvider } = await import("@opentelemetry/sdk-trace-node");
+    const { propagation, trace } = await import("@opentelemetry/api");
+    const { W3CTraceContextPropagator } = await import("@opentelemetry/core");
+    const { TracerProvider } = await import("@opentelemetry/sdk-trace");
     const { UndiciInstrumentation } = await import("@opentelemetry/instrumentation-undici");
-    new NodeTracerProvider().register();
+    trace.setGlobalTracerProvider(new TracerProvider());
+    propagation.setGlobalPropagator(new W3CTraceContextPropagator());
     new UndiciInstrumentation().enable();
   },
 };
