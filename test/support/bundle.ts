@@ -7,14 +7,14 @@ import { SCRIPTS } from "./process.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 
-/** The libraries with many modules that most processes load. The others are loaded from node_modules. */
+/**
+ * The libraries with many modules that most processes load. The others are loaded from node_modules. That must include
+ * the Kafka client: it loads its codecs from there, and their errors would not be instances of the bundle's classes.
+ */
 const INLINED = [
   "zod",
   "commander",
-  "@platformatic/kafka",
   /^ajv/,
-  "avsc",
-  "mnemonist",
   "jose",
   "drizzle-orm",
   /^(pg|postgres-)/,
