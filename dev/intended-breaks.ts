@@ -18,6 +18,10 @@ export interface IntendedBreak {
 /** The only exceptions to the comparisons with the latest release. Empty the list when you add a release to releases.ts. */
 export const INTENDED_BREAKS: readonly IntendedBreak[] = [
   {
+    step: "Weir needs Node.js 26",
+    edits: [{ file: "test/docs/tutorials.release.test.ts", from: "node --import tsx ", to: "node " }],
+  },
+  {
     step: "The RPC `StartRecovery` is gone",
     api: [
       'Previously present RPC "StartRecovery" on service "DeliveryService" was deleted.',

@@ -1,5 +1,5 @@
 // The npm scripts run this first, so that a system that cannot run them gets one line that says what to do.
-import "../lib/runtime/versions/require-node.mjs";
+import "#runtime/versions/require-node.mjs";
 
 // The scripts go on with the shell's `exec`, so that npm's signals reach the program and not the shell. Windows has
 // neither `exec` nor those signals.

@@ -75,11 +75,11 @@ test("the Dockerfile's commands make an installation that serves", { timeout: IN
   const { cwd, env, entryPoint } = await build(folder.path);
   rmSync(join(folder.path, "build"), { recursive: true });
   expect(globSync("app/node_modules/{pg,typescript,@typescript}", { cwd })).toEqual(["app/node_modules/pg"]);
-  if (process.getuid?.() === 0) {
-    chmodSync(folder.path, 0o755);
-    const asImageUser = { cwd, env, uid: 1000, gid: 1000, shell: true, encoding: "utf8" } as const;
-    expect(spawnSync(`${entryPoint} config`, asImageUser)).toMatchObject({ status: 0, stderr: "" });
-  }
+  // Only root can run a command as the image's user. For any other caller, the modes have to show it.
+  const user = process.getuid?.() === 0 ? { uid: 1000, gid: 1000 } : {};
+  chmodSync(folder.path, 0o755);
+  const config = spawnSync(`${entryPoint} config`, { cwd, env, ...user, shell: true, encoding: "utf8" });
+  expect(config).toMatchObject({ status: 0, stderr: "" });
   const closedToOthers = "! -perm -o=r -o -perm -u=x ! -perm -o=x";
   expect(await shell(cwd, `find app ! -type l \\( ${closedToOthers} \\) | head`)).toBe("");
   // The flag comes before the setting.

@@ -53,6 +53,7 @@ test.for(TOO_OLD)(
     const clone = mkdtempSync(join(tmpdir(), "weir-clone-"));
     onTestFinished(() => rmSync(clone, { recursive: true }));
     for (const path of [
+      "package.json",
       "cli/weir.mjs",
       "dev/after-install.mjs",
       "dev/require-platform.mjs",
