@@ -4,7 +4,7 @@ import { parseCloudEvent, type ParsedEvent } from "../../sdk/index.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { jsonTextOf } from "../output/payload.ts";
 import { plural } from "../output/progress.ts";
-import { type TimeZone, toRfc3339 } from "./time.ts";
+import { toRfc3339 } from "./time.ts";
 import { invalid } from "./record.ts";
 
 interface Dialect {
@@ -27,7 +27,7 @@ export type Cells =
 
 /** What a file does not say about its cells. */
 export interface CellOptions {
-  readonly timeZone?: TimeZone;
+  readonly timeZone?: string;
   /** The text that stands for a missing value. */
   readonly null?: string;
 }

@@ -1,7 +1,7 @@
 import { Readable } from "node:stream";
 import { describe, expect, test } from "vitest";
 import { attributeOf, dataOf } from "../../sdk/index.ts";
-import { timeZone, toRfc3339 } from "./time.ts";
+import { toRfc3339 } from "./time.ts";
 import { type InputRecord } from "./record.ts";
 import { type ReadOptions, readRecords } from "./records.ts";
 
@@ -144,10 +144,12 @@ describe("CSV", () => {
     ["2026-03-29 03:30:00", "Europe/Berlin", "2026-03-29T03:30:00+02:00"],
     ["2026-03-29 02:30:00", "Europe/Berlin", "does not exist"],
     ["2026-10-25 02:30:00", "Europe/Berlin", "occurs twice"],
+    ["2026-07-01 09:30:00.1234567891", "Europe/London", "2026-07-01T09:30:00.1234567891+01:00"],
+    ["2011-12-30 12:00:00", "Pacific/Apia", "does not exist"],
     ["2026-07-01 09:30:00", undefined, "--time-zone"],
     ["01/02/2026 09:30", "UTC", "not a time in a known format"],
   ])("the time %s in %s gives %s", (cell, zone, result) => {
-    const converted = toRfc3339(cell, zone === undefined ? undefined : timeZone(zone));
+    const converted = toRfc3339(cell, zone);
     expect(Object.values(converted)).toEqual([expect.stringContaining(result)]);
   });
 });
@@ -192,7 +194,7 @@ describe("JSON", () => {
   test.each([
     ["2026-11-01 09:30:00+00:00", {}, "2026-11-01T09:30:00+00:00"],
     ["2026-11-01T09:30:00.5+0100", {}, "2026-11-01T09:30:00.5+01:00"],
-    ["2026-11-01T09:30:00", { timeZone: timeZone("Europe/Berlin") }, "2026-11-01T09:30:00+01:00"],
+    ["2026-11-01T09:30:00", { timeZone: "Europe/Berlin" }, "2026-11-01T09:30:00+01:00"],
   ])("reads the time %s, and leaves a time in the data alone", async (written, options, expected) => {
     const data = { time: written };
     const input = JSON.stringify({ data, subject: "time", ...event("a", data), time: written });

@@ -2,7 +2,7 @@ import { isUtf8 } from "node:buffer";
 
 import { parseCloudEvent, type ParsedEvent } from "../../sdk/index.ts";
 import { ENCODING_ADVICE, invalid } from "./record.ts";
-import { type TimeZone, toRfc3339 } from "./time.ts";
+import { toRfc3339 } from "./time.ts";
 
 export const BYTE_ORDER_MARK: Buffer = Buffer.from("\ufeff");
 
@@ -26,7 +26,7 @@ const MISTAKES: readonly (readonly [pattern: RegExp, advice: string])[] = [
  * Parses one JSON CloudEvent. Its time may have any form that a CSV time may. If the record is not JSON, names the
  * likely cause, or the flag to use for another encoding or format.
  */
-export function parseJsonRecord(raw: Buffer, zone: TimeZone | undefined): ParsedEvent {
+export function parseJsonRecord(raw: Buffer, zone: string | undefined): ParsedEvent {
   const json = raw.subarray(0, 3).equals(BYTE_ORDER_MARK) ? raw.subarray(3) : raw;
   const parsed = parseCloudEvent(json);
   if (parsed.event !== undefined) return parsed;
@@ -40,7 +40,7 @@ export function parseJsonRecord(raw: Buffer, zone: TimeZone | undefined): Parsed
 }
 
 /** Rewrites the event's own time in valid JSON, and leaves every byte of its data alone. */
-function parseWithLenientTime(json: string, zone: TimeZone | undefined): ParsedEvent | undefined {
+function parseWithLenientTime(json: string, zone: string | undefined): ParsedEvent | undefined {
   let depth = 0;
   for (const { 0: token, index } of json.matchAll(STRING_OR_BRACKET)) {
     if (!token.startsWith('"')) depth += "{[".includes(token) ? 1 : -1;

@@ -2,7 +2,6 @@ import { type ParsedEvent } from "../../sdk/index.ts";
 import { ByteReader, isLineEnd } from "./byte-reader.ts";
 import { BYTE_ORDER_MARK, parseJsonRecord } from "./json-record.ts";
 import { type InputRecord, invalid, KEPT_BYTES, MAX_RECORD_BYTES } from "./record.ts";
-import { type TimeZone } from "./time.ts";
 
 const codeOf = (character: string): number => character.charCodeAt(0);
 const [OPEN_OBJECT, CLOSE_OBJECT, OPEN_ARRAY, CLOSE_ARRAY] = ["{", "}", "[", "]"].map(codeOf);
@@ -26,7 +25,7 @@ const UNCLOSED_ARRAY = invalid("The array has no closing bracket. The input may 
  */
 export async function* readJson(
   input: AsyncIterable<Buffer>,
-  zone: TimeZone | undefined,
+  zone: string | undefined,
 ): AsyncGenerator<InputRecord> {
   const reader = new ByteReader(input);
   const recordOf = (raw: Buffer, parse: () => ParsedEvent): InputRecord => ({

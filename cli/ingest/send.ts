@@ -8,11 +8,11 @@ import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { Code, hasCode } from "../command/failure.ts";
 import { type Stop, stopOnSignals } from "../command/stop.ts";
+import { parseTimeZone } from "../command/time-zone.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { openOutput } from "../output/output.ts";
 import { formatBar, formatCount, formatRate, plural, showProgress } from "../output/progress.ts";
 import { type Checker, createChecker } from "./checker.ts";
-import { timeZone } from "./time.ts";
 import { dryRun } from "./dry-run.ts";
 import { encodingName } from "./encoding.ts";
 import { openInput } from "./input.ts";
@@ -66,7 +66,7 @@ export function define(command: WeirCommand): void {
     .option(
       "--time-zone <zone>",
       "the time zone for times that have no UTC offset, such as UTC or Europe/Berlin",
-      timeZone,
+      parseTimeZone,
     )
     .option(
       "--null <text>",

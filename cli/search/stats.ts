@@ -3,12 +3,10 @@ import { InvalidArgumentError, Option } from "commander";
 
 import { and } from "../../lib/frontend/search/filter-text.ts";
 import {
-  createCalendar,
   describeAbsentFields,
   describeGaps,
   filterErrors,
   isGroupingName,
-  isTimeZone,
 } from "../../lib/frontend/search/stats.ts";
 import {
   createWeirClient,
@@ -20,6 +18,7 @@ import {
 import { localTimeZone } from "../../sdk/stats/time-zone.ts";
 import { filterArgument, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
+import { parseTimeZone } from "../command/time-zone.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { formatTimestamp, parseTimestamp, type Timestamp } from "../command/time.ts";
@@ -88,17 +87,11 @@ function timeOrDate(text: string): Timestamp {
       "Use a date such as 2026-11-01, an RFC 3339 time such as 2026-11-01T09:30:00Z, or a relative time such as now-7d.",
     );
   }
-  const zone = localTimeZone().id;
-  if (!isTimeZone(zone))
-    throw new InvalidArgumentError(
-      `Unknown time zone "${withoutControls(zone)}". Use a name such as UTC or Europe/Berlin.`,
-    );
-  const days = createCalendar("day", zone);
-  // In every time zone, midnight or noon in UTC falls on the same date.
-  const time = ["00", "12"]
-    .map((hour) => Date.parse(`${text}T${hour}:00Z`))
-    .find((each) => days.keyOf(each) === text);
-  if (time !== undefined) return timestampFromMs(days.rangeOf(time)[0]);
+  const zone = parseTimeZone(localTimeZone().id);
+  const [year, month, day] = text.split("-").map(Number);
+  const start = Temporal.PlainDate.from({ year: year!, month: month!, day: day! }).toZonedDateTime(zone);
+  // Temporal chooses a nearby date for one that the month lacks, or that the time zone has skipped.
+  if (start.toPlainDate().toString() === text) return timestampFromMs(start.epochMilliseconds);
   throw new InvalidArgumentError("That date does not exist.");
 }
 

@@ -1,7 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { type Client, ConnectError } from "@connectrpc/connect";
-import { TIME_UNITS } from "../../lib/core/aggregate/calendar.ts";
+import { MEASURES, TIME_UNITS } from "../../lib/core/aggregate/names.ts";
 import { checkKeys } from "../checks.ts";
 import { type PlainEvent } from "../cloudevents/plain-event.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
@@ -28,7 +28,6 @@ export interface StatsSource {
   readonly toEvent: (event: Event) => PlainEvent;
 }
 
-const MEASURES = ["sum", "avg", "min", "max"] as const;
 const LIMIT_REASONS = ["TOO_MANY_GROUPS", "GROUP_KEYS_TOO_LONG", "RESULT_TOO_LARGE"];
 const MAX_ATTEMPTS = 7;
 

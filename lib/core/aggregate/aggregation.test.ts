@@ -217,6 +217,11 @@ test.each([
   [{ groupBy: ["time"] }, "use day"],
   [{ groupBy: ["id", "type", "source", "day"] }, "at most 3 fields"],
   [{ groupBy: ["day"], timeZone: "Mars" }, 'Unknown time zone "Mars"'],
+  [
+    { groupBy: ["day"], timeZone: "BST" },
+    'Unknown time zone "BST". Use a name such as UTC or Europe/Berlin.',
+  ],
+  [{ groupBy: ["day"], timeZone: "2026-01-01T00:00Z" }, "Unknown time zone"],
 ])("rejects %j", (request, message) => {
   expect(() => start(request)).toThrow(message);
 });

@@ -1,10 +1,6 @@
 // Times and offsets are in milliseconds, and times count from 1970.
 
-/** The periods to group by, shortest first. */
-export const TIME_UNITS = ["minute", "hour", "day", "month"] as const;
-
-/** One of {@link TIME_UNITS}. */
-export type TimeUnit = (typeof TIME_UNITS)[number];
+import { type TimeUnit } from "./names.ts";
 
 /** Divides time into the minutes, hours, days or months of a time zone. */
 export interface Calendar {
@@ -16,6 +12,7 @@ export interface Calendar {
   rangeOf(time: number): readonly [start: number, end: number];
 }
 
+const MILLISECOND_NS = 1_000_000;
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 const SLOT_MS = { minute: MINUTE_MS, hour: 3_600_000, day: DAY_MS, month: DAY_MS };
@@ -24,10 +21,10 @@ const MAX_MONTH_MS = 33 * DAY_MS;
 /** More than the number of offsets in minutes. */
 const OFFSETS = 4_096;
 
-/** Whether {@link createCalendar} knows a zone: an IANA name, or an offset such as "+09:00". */
+/** Whether {@link createCalendar} knows a zone: an IANA name or an offset such as "+09:00", but no abbreviation such as BST. */
 export function isTimeZone(timeZone: string): boolean {
   try {
-    createOffsets(timeZone);
+    zonedTime(0, timeZone);
     return true;
   } catch {
     return false;
@@ -71,7 +68,7 @@ export function createCalendar(unit: TimeUnit, timeZone: string): Calendar {
   return { slotOf, keyOf, rangeOf };
 }
 
-/** The offsets of one UTC day. No zone changes its offset twice in a day. */
+/** The offset at the start of a UTC day, and its next change, if any. No zone changes its offset twice in a day. */
 interface DayOffsets {
   readonly day: number;
   readonly first: number;
@@ -79,30 +76,32 @@ interface DayOffsets {
   readonly changeTime: number;
 }
 
-/** Returns a function that finds a zone's offset at a time. Intl is slow, so it is asked about each day only once. */
+/** Returns a function that finds a zone's offset at a time. Temporal is slow, so it is asked about each day only once. */
 function createOffsets(timeZone: string): (time: number) => number {
   if (timeZone === "UTC") return () => 0;
-  const format = new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
-  const lookUp = (time: number): number => {
-    const [, sign, hours = 0, minutes = 0, seconds = 0] =
-      /GMT(\D)(\d+):(\d+)(?::(\d+))?/.exec(format.format(time)) ?? [];
-    const offset = ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1_000;
-    return sign === "+" ? offset : 0 - offset;
-  };
   const days = new Map<number, DayOffsets>();
   const offsetsOf = (day: number): DayOffsets => {
-    const [start, end] = [day * DAY_MS, (day + 1) * DAY_MS];
-    const [first, last] = [lookUp(start), lookUp(end)];
-    const changeTime = first === last ? end : firstTime(start, end, (each) => lookUp(each) !== first);
     if (days.size === MAX_CACHED_DAYS) days.clear();
-    return days.set(day, { day, first, last, changeTime }).get(day)!;
+    const start = zonedTime(day * DAY_MS, timeZone);
+    const change = start.getTimeZoneTransition("next") ?? start;
+    return {
+      day,
+      first: start.offsetNanoseconds / MILLISECOND_NS,
+      last: change.offsetNanoseconds / MILLISECOND_NS,
+      changeTime: change.epochMilliseconds,
+    };
   };
   let known: DayOffsets | undefined;
   return (time) => {
     const day = Math.floor(time / DAY_MS);
-    if (known?.day !== day) known = days.get(day) ?? offsetsOf(day);
+    if (known?.day !== day) known = days.getOrInsertComputed(day, offsetsOf);
     return time < known.changeTime ? known.first : known.last;
   };
+}
+
+/** Uses the constructor, because Temporal's other functions would also take a whole timestamp as a time zone. */
+function zonedTime(time: number, timeZone: string): Temporal.ZonedDateTime {
+  return new Temporal.ZonedDateTime(BigInt(time) * BigInt(MILLISECOND_NS), timeZone);
 }
 
 const MAX_CACHED_DAYS = 10_000;

@@ -12,7 +12,8 @@ import {
 import { type Result } from "../reason.ts";
 import { ANY_ELEMENT } from "../search/terms.ts";
 import { createViolationCollector, quote } from "../violations.ts";
-import { isTimeZone, TIME_UNITS, type TimeUnit } from "./calendar.ts";
+import { isTimeZone } from "./calendar.ts";
+import { type Measure, MEASURES, TIME_UNITS, type TimeUnit } from "./names.ts";
 
 /** A field that has at most one value in an event. */
 export type KeyField = StringField | ExtensionField | DataField | SeverityField;
@@ -22,12 +23,6 @@ export type Grouping = KeyField | { readonly kind: "period"; readonly unit: Time
 
 /** A field that can have numbers. */
 export type NumberField = DataField | ExtensionField;
-
-/** What can be computed from a field's numbers. */
-export const MEASURES = ["sum", "avg", "min", "max"] as const;
-
-/** One of {@link MEASURES}. */
-export type Measure = (typeof MEASURES)[number];
 
 /** What to compute, with fields written as in filters. */
 export interface AggregateRequest extends Partial<Readonly<Record<Measure, string | undefined>>> {

@@ -2,9 +2,8 @@ import { compareDecimals, toPlain } from "../filter/decimal.ts";
 import { parseFilter } from "../filter/parse.ts";
 import { compareStrings } from "../filter/strings.ts";
 import { type Aggregation } from "./aggregation.ts";
-import { TIME_UNITS } from "./calendar.ts";
 import { Group } from "./group.ts";
-import { type Measure } from "./query.ts";
+import { type Measure, TIME_UNITS } from "./names.ts";
 
 /** The counts of {@link Group}, and the measures that were asked for and have a value, as decimals in plain notation. */
 export type Totals = Readonly<

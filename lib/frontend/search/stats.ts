@@ -1,13 +1,11 @@
-import { TIME_UNITS } from "#core/aggregate/calendar.ts";
-import { type Measure, MEASURES } from "#core/aggregate/query.ts";
+import { type Measure, MEASURES, TIME_UNITS } from "#core/aggregate/names.ts";
 import { isFieldName } from "#core/filter/field.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { type PlainEvent, type Stats, type StatsQuery } from "#sdk/index.ts";
 import { type StatsTotals } from "#sdk/stats/types.ts";
 import { plural } from "../amounts.ts";
 
-export { createCalendar, isTimeZone, TIME_UNITS, type TimeUnit } from "#core/aggregate/calendar.ts";
-export { MEASURES };
+export { MEASURES, TIME_UNITS, type TimeUnit } from "#core/aggregate/names.ts";
 
 /** How a group without a value is shown. */
 export const NO_VALUE = "(none)";

@@ -177,6 +177,15 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       },
     );
 
+    test.each(["--by=day", "--since=2026-11-22"])(
+      "the command rejects an abbreviation in TZ with %s",
+      async (flag) => {
+        setTimeZone("BST");
+        const { code, stderr } = await run("source = /refunds", flag);
+        expect([code, stderr]).toEqual([2, expect.stringContaining('Unknown time zone "BST"')]);
+      },
+    );
+
     test("the command rejects a POSIX rule in TZ that Node.js would read as UTC", async () => {
       setTimeZone("CET-1CEST");
       expect((await run("source = /refunds", "--by=day")).stderr).toContain('Unknown time zone "CET-1CEST"');
