@@ -22,6 +22,7 @@ export {
   type PlainReceipt,
   toPlainEvent,
 } from "./cloudevents/plain-event.ts";
+export type { TemporalTime } from "./instant.ts";
 export type { ReceivedEvent } from "./cloudevents/received-event.ts";
 export type { TypedEvent } from "./cloudevents/typed-event.ts";
 export type { ConsumeBatchOptions, ConsumeOptions } from "./deliveries/consume-options.ts";

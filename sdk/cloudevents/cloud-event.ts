@@ -1,19 +1,20 @@
 import { create } from "@bufbuild/protobuf";
 import { base64Encode } from "@bufbuild/protobuf/wire";
-import { timestampFromDate, TimestampSchema } from "@bufbuild/protobuf/wkt";
+import { TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { isJsonMediaType } from "../../lib/core/cloudevents/media-type.ts";
 import { parseTimestamp, timestampFrom } from "../../lib/core/encoding/timestamp.ts";
 import { IDEMPOTENCY_KEY_EXTENSION } from "../../lib/core/idempotency-key.ts";
 import { checkKeys } from "../checks.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
+import { isInstant, type TemporalTime, toTimestamp } from "../instant.ts";
 import { encodeData } from "../schemas/data.ts";
 import { lossOf, rejectLosses, stringifyData } from "../schemas/json.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
 import { type ReceivedEvent, withCause } from "./received-event.ts";
 import type { TypedEvent } from "./typed-event.ts";
 
-/** The value of an extension attribute: text, a 32-bit integer, a boolean, a time (to the millisecond) or bytes. */
-export type ExtensionValue = string | number | boolean | Date | Uint8Array;
+/** The value of an extension attribute: text, a 32-bit integer, a boolean, a time or bytes. */
+export type ExtensionValue = string | number | boolean | Date | TemporalTime | Uint8Array;
 
 /**
  * The attributes and payload of an event. Weir requires id, source, type and time; none of them is filled in for you.
@@ -28,8 +29,8 @@ export interface CloudEventInit {
   readonly source: string;
   /** What happened, such as "com.acme.order.placed". */
   readonly type: string;
-  /** When the event happened: a Date, or an RFC 3339 string for sub-millisecond precision. It is sent in UTC. */
-  readonly time: Date | string;
+  /** When the event happened: a Date, a Temporal.Instant or ZonedDateTime, or an RFC 3339 string. It is sent in UTC. */
+  readonly time: Date | TemporalTime | string;
   /**
    * The entity that the event is about, within the source. Events with the same source and subject stay in order in the
    * event log. Handlers see this order only in an ordered subscription.
@@ -93,9 +94,9 @@ type Attribute = CloudEvent["attributes"][string]["attr"];
  * Builds the event message to pass to `ingest.createEvent`. With `Events` or `schemas`, `type` and `data` must match
  * the declared event types. Prefer `publish`, which takes a plain object, fills in its id and time, and retries.
  *
- * Throws a TypeError that names the attribute if the message cannot carry a value: a time that is neither a valid Date
- * nor an RFC 3339 string, a number that is not a 32-bit integer, text with a lone surrogate, or an extension named
- * after a standard CloudEvents attribute. An unknown key is a TypeError too. The server validates everything else.
+ * Throws a TypeError that names the attribute if the message cannot carry a value: an invalid time, a number that is not
+ * a 32-bit integer, text with a lone surrogate, or an extension named after a standard CloudEvents attribute. An unknown
+ * key is a TypeError too. The server validates everything else.
  *
  * @example
  * ```ts
@@ -212,8 +213,10 @@ export function attributeOf(event: CloudEvent | undefined, name: string): string
   }
 }
 
-function timeAttribute(time: Date | string): Attribute {
-  if (typeof time !== "string") return dateAttribute("time", time);
+function timeAttribute(time: CloudEventInit["time"]): Attribute {
+  if (isInstant(time)) return instantAttribute("time", time);
+  if (typeof time !== "string")
+    throw new TypeError("time must be a Date, a Temporal.Instant or ZonedDateTime, or an RFC 3339 string");
   const parsed = parseTimestamp(time);
   if (parsed === undefined) {
     throw new TypeError(
@@ -224,9 +227,10 @@ function timeAttribute(time: Date | string): Attribute {
   return { case: "ceTimestamp", value: create(TimestampSchema, { seconds: BigInt(seconds), nanos }) };
 }
 
-function dateAttribute(name: string, value: Date): Attribute {
-  if (Number.isNaN(value.getTime())) throw new TypeError(`${name} is an invalid Date`);
-  return { case: "ceTimestamp", value: timestampFromDate(value) };
+function instantAttribute(name: string, instant: Date | TemporalTime): Attribute {
+  const value = toTimestamp(instant);
+  if (value === undefined) throw new TypeError(`${name} is an invalid Date`);
+  return { case: "ceTimestamp", value };
 }
 
 function textAttribute(name: string, value: string): Attribute {
@@ -236,11 +240,11 @@ function textAttribute(name: string, value: string): Attribute {
 function extensionAttribute(name: string, value: ExtensionValue): Attribute {
   if (typeof value === "string") return textAttribute(name, value);
   if (typeof value === "boolean") return { case: "ceBoolean", value };
-  if (value instanceof Date) return dateAttribute(name, value);
+  if (isInstant(value)) return instantAttribute(name, value);
   if (value instanceof Uint8Array) return { case: "ceBytes", value };
   if (Number.isInteger(value) && value === (value | 0)) return { case: "ceInteger", value };
   throw new TypeError(
-    `${name} must be text, a 32-bit integer, a boolean, a Date or bytes, not ${String(value)}`,
+    `${name} must be text, a 32-bit integer, a boolean, a Date, a Temporal.Instant or ZonedDateTime, or bytes, not ${String(value)}`,
   );
 }
 

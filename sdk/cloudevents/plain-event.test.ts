@@ -55,7 +55,10 @@ test.each([
 
 test.each([
   [{ ...BASE, payload: {} }, 'Unknown key "payload"'],
-  [{ ...BASE, time: 1_790_000_000_000 }, "time must be a Date or an RFC 3339 string"],
+  [
+    { ...BASE, time: 1_790_000_000_000 },
+    "time must be a Date, a Temporal.Instant or ZonedDateTime, or an RFC 3339 string",
+  ],
   ["/shop", "Expected an object"],
   [{ type: "t" }, "source must be a string"],
   [{ ...BASE, id: 17 }, "id must be a string"],

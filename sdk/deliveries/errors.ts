@@ -1,5 +1,6 @@
 import { brand } from "../brand.ts";
 import { checkKeys, checkNumber } from "../checks.ts";
+import { type TemporalTime, toTimestamp } from "../instant.ts";
 
 const MAX_DELAY_MS = 24 * 3_600_000;
 const MAX_POSTPONEMENT_MS = 90 * 24 * 3_600_000;
@@ -50,7 +51,10 @@ export class PostponeDelivery extends Error {
   }
 
   override readonly name = "PostponeDelivery";
-  /** When the delivery is due again. Weir waits for at least a second. */
+  /**
+   * When the delivery is due again. Weir waits for at least a second. It schedules in milliseconds, so a Temporal time is
+   * rounded up.
+   */
   readonly until: Date;
   /**
    * The delay that was passed to the constructor, if any. Weir measures it with its own clock, so `until` is then only
@@ -69,21 +73,21 @@ export class PostponeDelivery extends Error {
    */
   constructor(
     options: (
-      | { readonly until: Date; readonly delayMs?: undefined }
+      | { readonly until: Date | TemporalTime; readonly delayMs?: undefined }
       | { readonly delayMs: number; readonly until?: undefined }
     ) & { readonly wholeBatch?: boolean | undefined },
   ) {
     super("The handler postponed the delivery.");
-    const { until, delayMs } = { ...options } as { until?: Partial<Date>; delayMs?: unknown };
+    const { until, delayMs } = { ...options } as { until?: unknown; delayMs?: unknown };
     const time =
       delayMs === undefined
-        ? until?.getTime?.()
+        ? roundUpToMs(until)
         : typeof delayMs === "number" && until === undefined
           ? Date.now() + delayMs
           : undefined;
     if (time === undefined || Number.isNaN(time))
       throw new TypeError(
-        "PostponeDelivery takes either { until } with a valid Date, or { delayMs } with a number.",
+        "PostponeDelivery takes either { until } with a valid Date, Temporal.Instant or ZonedDateTime, or { delayMs } with a number.",
       );
     checkKeys(options, ["until", "delayMs", "wholeBatch"]);
     const { wholeBatch = false } = options;
@@ -94,6 +98,12 @@ export class PostponeDelivery extends Error {
     this.until = new Date(Math.max(time, 0));
     this.delayMs = typeof delayMs === "number" ? Math.max(delayMs, 0) : undefined;
   }
+}
+
+/** Rounding down could bring a delivery back before its time. Undefined if the value is not a valid time. */
+function roundUpToMs(until: unknown): number | undefined {
+  const time = toTimestamp(until);
+  return time && Number(time.seconds) * 1_000 + Math.ceil(time.nanos / 1_000_000);
 }
 
 /** Whether a handler's result is one of the errors that say what becomes of its delivery. */

@@ -6,7 +6,7 @@ import { isTime, normalizeTime } from "./times.ts";
 type Members = Record<string, unknown>;
 
 /**
- * Returns the request with a Timestamp for each Date, at any depth, and leaves the original unchanged.
+ * Returns the request with a Timestamp for each Date or Temporal time, at any depth, and leaves the original unchanged.
  *
  * Throws a TypeError that names the field for a key that protobuf-es would drop, and for any other time or duration that is
  * not of the form `{ seconds, nanos }`. The error never has a value, which could be a secret.

@@ -73,7 +73,7 @@ const NEITHER = [
 
 test("any other time is a TypeError that says what to write, and nothing is sent", async () => {
   const message =
-    'request.startTime must be a valid Date or a Timestamp, such as new Date("2026-01-31T12:00:00Z")';
+    'request.startTime must be a valid Date, a Temporal.Instant or ZonedDateTime, or a Timestamp, such as new Date("2026-01-31T12:00:00Z")';
   for (const startTime of [...NEITHER, durationFromMs(1)])
     await expect(subscribe({ startTime })).rejects.toEqual(new TypeError(message));
   expect(received).toEqual([]);

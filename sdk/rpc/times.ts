@@ -1,5 +1,5 @@
 import { create, type DescMessage } from "@bufbuild/protobuf";
-import { timestampFromDate } from "@bufbuild/protobuf/wkt";
+import { toTimestamp } from "../instant.ts";
 import { classOf } from "../schemas/path.ts";
 
 // protobuf-es reads only `seconds` and `nanos` from whatever it is given. To it, a Date is 1970 and { hours: 24 } is zero.
@@ -8,7 +8,10 @@ type Members = Record<string, unknown>;
 
 const TIMESTAMP = "google.protobuf.Timestamp";
 const EXPECTED = new Map([
-  [TIMESTAMP, 'a valid Date or a Timestamp, such as new Date("2026-01-31T12:00:00Z")'],
+  [
+    TIMESTAMP,
+    'a valid Date, a Temporal.Instant or ZonedDateTime, or a Timestamp, such as new Date("2026-01-31T12:00:00Z")',
+  ],
   [
     "google.protobuf.Duration",
     "a Duration in whole seconds and nanos, such as { seconds: 3600n } for an hour",
@@ -20,14 +23,16 @@ export function isTime({ typeName }: DescMessage): boolean {
   return EXPECTED.has(typeName);
 }
 
-/** Returns a Timestamp for a Date. Throws a TypeError for anything else that is not of the form `{ seconds, nanos }`. */
+/**
+ * Returns a Timestamp for a Date, a Temporal.Instant or a ZonedDateTime. Throws a TypeError for anything else that is not of
+ * the form `{ seconds, nanos }`.
+ */
 export function normalizeTime(schema: DescMessage, value: unknown, path: string): unknown {
   const { typeName } = schema;
-  const kind = classOf(value);
-  if (kind === "Object" && isSecondsAndNanos(value as Members, typeName))
+  if (classOf(value) === "Object" && isSecondsAndNanos(value as Members, typeName))
     return create(schema, value as Members);
-  if (kind === "Date" && typeName === TIMESTAMP && !Number.isNaN(Number(value)))
-    return timestampFromDate(value as Date);
+  const timestamp = typeName === TIMESTAMP ? toTimestamp(value) : undefined;
+  if (timestamp !== undefined) return timestamp;
   throw new TypeError(`${path} must be ${EXPECTED.get(typeName)}`);
 }
 

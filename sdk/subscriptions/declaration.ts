@@ -19,6 +19,7 @@ import {
   type Subscription,
   SubscriptionSchema,
 } from "../gen/weir/v1/subscription_pb.ts";
+import { type TemporalTime } from "../instant.ts";
 import { normalizeRequest } from "../rpc/request.ts";
 import { isTime } from "../rpc/times.ts";
 
@@ -43,7 +44,7 @@ export interface SubscriptionSettings extends Pick<
     | { readonly case: "pull"; readonly value: MessageInitShape<typeof PullSchema> }
     | undefined;
   /** A new subscription also gets the stored events from this time on. It has no effect on an existing subscription. */
-  readonly startTime?: Date | Timestamp | undefined;
+  readonly startTime?: Date | TemporalTime | Timestamp | undefined;
 }
 
 /** A subscription as a program has declared it. */
@@ -74,7 +75,7 @@ export function readDeclaration(idOrName: string, settings: SubscriptionSettings
     parent: parts.slice(0, -2).join("/"),
     subscriptionId: parts.at(-1)!,
     subscription: { ...fields, destination } as Subscription,
-    // normalizeRequest converts a Date.
+    // normalizeRequest converts a Date or a Temporal time.
     startTime: startTime as Timestamp,
   };
   const schema = CreateSubscriptionRequestSchema;

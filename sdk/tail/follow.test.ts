@@ -331,6 +331,8 @@ describe("a tail", () => {
   test("rejects two starting points, and an invalid date", () => {
     expect(() => createTestTail([], { last: 1, fromTime: new Date() })).toThrow(TypeError);
     expect(() => createTestTail([], { fromTime: new Date("soon") })).toThrow(TypeError);
-    expect(() => createTestTail([], { fromTime: "2026-01-31" as never })).toThrow("fromTime must be a Date");
+    expect(() => createTestTail([], { fromTime: "2026-01-31" as never })).toThrow(
+      "fromTime must be a valid Date",
+    );
   });
 });

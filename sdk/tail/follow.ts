@@ -1,6 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
-import { durationFromMs, timestampFromDate } from "@bufbuild/protobuf/wkt";
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
+import { type TemporalTime, toTimestamp } from "../instant.ts";
 import { type Call, startCall } from "../rpc/call.ts";
 import { type WeirError } from "../rpc/error.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
@@ -30,7 +31,7 @@ export interface TailOptions {
    * Everything later on the log follows, including replayed events that were accepted earlier. By default a tail starts
    * with events stored after its first stream opens, which is later than the call if Weir is unavailable.
    */
-  readonly fromTime?: Date | undefined;
+  readonly fromTime?: Date | TemporalTime | undefined;
   /** Starts with this many of the newest matching events (1 to 1,000), oldest first. */
   readonly last?: number | undefined;
   /** Whether to include each event's data. Default false. */
@@ -204,15 +205,16 @@ function requestOf(options: TailOptions, heartbeatMs: number): TailRequest {
   const { filter = "", fromTime, last, withData = false, withPreview = false, onGap } = options;
   if (fromTime !== undefined && last !== undefined)
     throw new TypeError("Set either fromTime or last, not both");
-  if (fromTime && typeof fromTime.getTime !== "function") throw new TypeError("fromTime must be a Date");
-  if (Number.isNaN(fromTime?.getTime())) throw new TypeError("fromTime is an invalid date");
+  const start = toTimestamp(fromTime);
+  if (fromTime && !start)
+    throw new TypeError("fromTime must be a valid Date, or a Temporal.Instant or ZonedDateTime");
   return {
     filter,
     withData,
     withPreview,
     onLag: onGap === undefined ? OnLag.CATCH_UP : OnLag.SKIP,
     heartbeatInterval: durationFromMs(heartbeatMs),
-    ...(fromTime && { start: { case: "fromTime", value: timestampFromDate(fromTime) } }),
+    ...(start && { start: { case: "fromTime", value: start } }),
     ...(last !== undefined && { start: { case: "last", value: last } }),
   };
 }
