@@ -60,9 +60,7 @@ function stateOf({ origin, state }: DeadLetter): string {
 }
 
 function bytesOf(bytes: Uint8Array): string {
-  return bytes.length === 0
-    ? "(empty)"
-    : (textOf(bytes) ?? `(base64) ${Buffer.from(bytes).toString("base64")}`);
+  return bytes.length === 0 ? "(empty)" : (textOf(bytes) ?? `(base64) ${bytes.toBase64()}`);
 }
 
 /** Formats the plan or the outcome of a replay as a table followed by an empty line, or returns "". */

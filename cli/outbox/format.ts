@@ -82,5 +82,5 @@ function describeData({ dataSize, recordedEvent }: OutboxEntry): string[] {
   if (recordedEvent?.data === undefined)
     return [`(${size}, not shown: too large, or the token lacks events.read)`];
   const { data } = recordedEvent;
-  return textOf(data)?.split("\n") ?? [`(${size}, in base64)`, Buffer.from(data).toString("base64")];
+  return textOf(data)?.split("\n") ?? [`(${size}, in base64)`, data.toBase64()];
 }

@@ -60,7 +60,7 @@ export function toCsvRow({ cloudEvent, timeText }: Event): string {
     timeText || valueOf("time"),
     ...OPTIONAL_COLUMNS.map(valueOf),
     extensions.length === 0 ? "" : JSON.stringify(Object.fromEntries(extensions)),
-    ...(isPrintable ? [text, ""] : ["", Buffer.from(data).toString("base64")]),
+    ...(isPrintable ? [text, ""] : ["", data.toBase64()]),
   ];
   return `${cells.map(toCell).join(",")}\r\n`;
 }

@@ -80,7 +80,7 @@ export function createKeyVerifier({ load, onUse, hasJwt, adminKey, log }: KeyVer
         log.warn("Nobody can call this server, because there is no API key and no WEIR_JWT_ setting", {
           remedy: FIRST_KEY,
         });
-      return new Map(rows.map(({ key, isHeld }) => [hexOf(key), { caller: toCaller(key), isHeld }]));
+      return new Map(rows.map(({ key, isHeld }) => [key.hash.toHex(), { caller: toCaller(key), isHeld }]));
     },
     onFailure: (error) =>
       log.warn("Cannot load the API keys", {
@@ -124,7 +124,7 @@ export function createKeyVerifier({ load, onUse, hasJwt, adminKey, log }: KeyVer
         const secret = secretIn(header);
         return secret === undefined ? others(header, access) : verify(digestOf(secret), access);
       },
-    watch: (key, access, call) => calls.watch(key.id, call, () => verify(hexOf(key), access)),
+    watch: (key, access, call) => calls.watch(key.id, call, () => verify(key.hash.toHex(), access)),
     async refresh(id, except) {
       // The key is deleted even if this fails, and the next load applies that.
       await keys.reload().catch(() => {});
@@ -142,10 +142,6 @@ export function createKeyVerifier({ load, onUse, hasJwt, adminKey, log }: KeyVer
 
 function withoutKeys(failure: Failure): Failure {
   return { ...failure, message: `${failure.message} ${FIRST_KEY}` };
-}
-
-function hexOf({ hash }: KeyRow): string {
-  return Buffer.from(hash).toString("hex");
 }
 
 function toCaller(key: KeyRow): Caller {

@@ -38,7 +38,7 @@ export function createLoadedSources(
     name: "sources",
     async load() {
       const entries = (await load()).map((row) => {
-        const version = `${row.key} ${row.updatedAt} ${Buffer.from(row.secrets).toString("base64")}`;
+        const version = `${row.key} ${row.updatedAt} ${row.secrets.toBase64()}`;
         return [version, byVersion.get(version) ?? prepare(row, keyring)] as const;
       });
       byVersion = new Map(entries);

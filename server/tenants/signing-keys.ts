@@ -38,5 +38,5 @@ export function createSigningKeyOf(context: Pick<ServerContext, "adminDatabase" 
 }
 
 function nameOf({ tenant, apiKeyHash }: KeyOwner): string {
-  return JSON.stringify([tenant, apiKeyHash && Buffer.from(apiKeyHash).toString("hex")]);
+  return JSON.stringify([tenant, apiKeyHash?.toHex()]);
 }

@@ -21,7 +21,7 @@ export function createTokenLookup(
   const query = createSharedQuery({
     async run(digests: readonly string[]) {
       const found = await find(digests.map((digest) => Buffer.from(digest, "hex")));
-      return new Map(found.map((each) => [Buffer.from(each.token.hash).toString("hex"), each]));
+      return new Map(found.map((each) => [each.token.hash.toHex(), each]));
     },
     pauseMs: PAUSE_MS,
     onFailure: (error) => log.warn("Cannot check tenant tokens", { error }),

@@ -5,18 +5,9 @@ export type Base64Alphabet = "std" | "url";
 
 const DIGITS = { std: /^[A-Za-z0-9+/]*={0,2}$/, url: /^[\w-]*$/ };
 
-/** The part of Node.js that encodes base64. Browsers lack it. */
-interface NodeGlobals {
-  readonly Buffer?: { from(bytes: Uint8Array): { toString(encoding: "base64"): string } };
-}
-
-/** Encodes bytes as base64. */
+/** Encodes bytes as base64. The library uses `Uint8Array`'s own method where the runtime has it. */
 export function encodeBase64(bytes: Uint8Array, alphabet: Base64Alphabet = "std"): string {
-  // Before Node.js 25, the library has no native encoder, and would block the event loop on a large payload.
-  const { Buffer } = globalThis as NodeGlobals;
-  return Buffer !== undefined && alphabet === "std"
-    ? Buffer.from(bytes).toString("base64")
-    : base64Encode(bytes, alphabet);
+  return base64Encode(bytes, alphabet);
 }
 
 /**
