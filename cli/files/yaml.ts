@@ -22,7 +22,7 @@ import {
 } from "yaml";
 
 import { escapeControls } from "../output/control-characters.ts";
-import { isExactNumber, isObject, parseExact } from "./exact-json.ts";
+import { isObject, parseExact } from "./exact-json.ts";
 import { INVISIBLE, invisibleError, rejectFence } from "./pasted.ts";
 
 type Members = Readonly<Record<string, unknown>>;
@@ -39,7 +39,7 @@ const EXACT_NUMBER: ScalarTag = {
   default: true,
   test: /^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$/,
   resolve: parseExact,
-  identify: isExactNumber,
+  identify: (value) => JSON.isRawJSON(value),
   stringify: ({ value }) => JSON.stringify(value),
 };
 

@@ -16,7 +16,7 @@ export function digitsOf(text: string): string | undefined {
   return decimal && toInteger(decimal);
 }
 
-/** Parses JSON with the selected numbers as strings. A reviver could see a number's text, but not in Node.js 20. */
+/** Parses JSON with the selected numbers as strings. A reviver could see a number's text, but not in every browser. */
 export function parseWithQuotedNumbers(text: string, isSelected: (number: string) => boolean): unknown {
   return JSON.parse(
     text.replace(STRING_OR_NUMBER, (token, number) => (number && isSelected(token) ? `"${token}"` : token)),

@@ -12,7 +12,7 @@ import { durationFromMs, DurationSchema } from "@bufbuild/protobuf/wkt";
 import { SubscriptionSchema } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
 import { parseDuration } from "../../../lib/frontend/duration.ts";
 import { parseTimestamp, type Timestamp } from "../../command/time.ts";
-import { isExactNumber, isObject } from "../../files/exact-json.ts";
+import { isObject } from "../../files/exact-json.ts";
 import { variableOrEmpty } from "../option-values.ts";
 import {
   choicesIn,
@@ -171,7 +171,7 @@ export function entriesOf(value: unknown, path: Path, report: Report): [string, 
 }
 
 function kindOf(value: unknown): string {
-  if (typeof value === "number" || isExactNumber(value)) return "a number";
+  if (typeof value === "number" || JSON.isRawJSON(value)) return "a number";
   if (typeof value === "boolean") return "true or false";
   if (typeof value === "string") return "text";
   return Array.isArray(value) ? "a list" : "keys with values";

@@ -91,8 +91,8 @@ const MAY_BE_INEXACT = /\d[\d.]{15}|\d[eE][+-]?\d{3}/;
  */
 export function exactRoot({ json, root }: Pick<StructuredPayload, "json" | "root">): JsonNode {
   if (!MAY_BE_INEXACT.test(json)) return root as JsonNode;
-  // The SDK runs on Node.js 20, whose JSON.parse does not give a reviver the digits. So such a number is passed as a
-  // string that starts with U+0000, which no string of a readable payload contains.
+  // JSON.parse can give a reviver each number's digits, but that is slower, and tenfold if only a string has matched. So an
+  // inexact number is passed as a string that starts with U+0000, which no string of a readable payload contains.
   let [marked, copied] = ["", 0];
   for (let at = 0; at < json.length; at += 1) {
     const character = json[at]!;

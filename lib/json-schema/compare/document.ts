@@ -59,8 +59,8 @@ export function parseDocument(text: string, ignored: readonly string[]): Documen
   const longNumbers = new Map<number, string>();
   let ids = 0;
   let steps = 0;
-  const root = JSON.parse(text, (key, parsed: unknown, context?: { readonly source: string }) => {
-    if (typeof parsed === "number" && context!.source.length > 15) longNumbers.set(parsed, context!.source);
+  const root = JSON.parse(text, (key, parsed: unknown, { source }) => {
+    if (typeof parsed === "number" && source!.length > 15) longNumbers.set(parsed, source!);
     if (key === "$id" && typeof parsed === "string") ids += 1;
     const value = restorePattern(parsed);
     if (typeOf(value) === "object")
