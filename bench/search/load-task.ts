@@ -55,9 +55,7 @@ let stored = 0;
 for (let chunk = Math.ceil(rows / CHUNK); !running.signal.aborted; chunk += 1) {
   const byPartition = new Map<number, StoredEvent[]>();
   for (const event of createChunk(chunk, rows)) {
-    const group = byPartition.get(event.position.partition);
-    if (group === undefined) byPartition.set(event.position.partition, [event]);
-    else group.push(event);
+    byPartition.getOrInsert(event.position.partition, []).push(event);
   }
   for (const [partition, events] of byPartition) {
     for (let at = 0; at < events.length && !running.signal.aborted; at += BATCH) {

@@ -102,8 +102,8 @@ function createIdFinder(): (uri: string, near: readonly string[]) => string | un
     for (const folder of new Set(near.map((path) => dirname(path)))) {
       for (const path of filesBelow(folder)) {
         if (!ids.has(path) && ids.size === MAX_SEARCHED) return undefined;
-        if (!ids.has(path)) ids.set(path, isDocument(path) ? idOf(path) : undefined);
-        if (ids.get(path) === uri) return path;
+        const id = ids.getOrInsertComputed(path, () => (isDocument(path) ? idOf(path) : undefined));
+        if (id === uri) return path;
       }
     }
     return undefined;

@@ -38,7 +38,7 @@ export function indexSchema(root: unknown, location: string = "file:///schema.js
     const { $id, $anchor, $dynamicAnchor } = schema;
     const anchors = [$anchor, $dynamicAnchor, typeof $id === "string" ? $id.split("#")[1] : undefined];
     const names = anchors.flatMap((anchor) => (typeof anchor === "string" ? `${base}#${anchor}` : []));
-    for (const name of [base, ...names]) if (!named.has(name)) named.set(name, { value: schema, pointer });
+    for (const name of [base, ...names]) named.getOrInsert(name, { value: schema, pointer });
   }
   return {
     subschemas,

@@ -47,8 +47,8 @@ function createWaits(): Waits {
   const waits = new Map<string, Map<ClientRequest, number>>();
   return {
     add(origin, request) {
-      const ofOrigin = waits.get(origin) ?? new Map<ClientRequest, number>();
-      waits.set(origin, ofOrigin.set(request, performance.now()));
+      const ofOrigin = waits.getOrInsertComputed(origin, () => new Map());
+      ofOrigin.set(request, performance.now());
       const end = (): void => {
         if (ofOrigin.delete(request) && ofOrigin.size === 0) waits.delete(origin);
       };

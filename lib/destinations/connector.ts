@@ -159,9 +159,6 @@ function revealShortage(resolver: Resolver): Resolver {
 /** The system resolver runs on a small thread pool, which the connections to one unresolvable host could otherwise fill. */
 function shareLookups(resolver: Resolver): Resolver {
   const running = new Map<string, ReturnType<Resolver>>();
-  return (hostname) => {
-    const result = running.get(hostname) ?? resolver(hostname).finally(() => running.delete(hostname));
-    running.set(hostname, result);
-    return result;
-  };
+  return (hostname) =>
+    running.getOrInsertComputed(hostname, () => resolver(hostname).finally(() => running.delete(hostname)));
 }

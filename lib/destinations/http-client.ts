@@ -88,17 +88,15 @@ export function createHttpClient(options: HttpClientOptions): HttpClient {
   /** The parsed URL, or why it is not allowed. The policy may have changed since the URL was stored. */
   function check(url: string): URL | string {
     if (targets.size >= MAX_CHECKED_URLS) targets.clear();
-    const target = targets.get(url) ?? options.policy.checkUrl(url) ?? new URL(url);
-    targets.set(url, target);
-    return target;
+    return targets.getOrInsertComputed(url, () => options.policy.checkUrl(url) ?? new URL(url));
   }
 
   function pooledAgent(protocol: string, secureContext: SecureContext | undefined): Agent {
     if (protocol === "http:") return plain!;
     if (secureContext === undefined) return secure!;
-    const agent = ownAgents.get(secureContext) ?? createAgent(protocol, { keepAlive: true, secureContext });
-    ownAgents.set(secureContext, agent);
-    return agent;
+    return ownAgents.getOrInsertComputed(secureContext, () =>
+      createAgent(protocol, { keepAlive: true, secureContext }),
+    );
   }
 
   return {

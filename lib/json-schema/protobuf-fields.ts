@@ -58,7 +58,7 @@ export function acceptAllProtoJson(_: string, value: unknown): unknown {
     const written = properties.get(field.jsonName);
     if (written === undefined) continue;
     properties.set(field.jsonName, { if: { type: "null" }, else: withOtherForms(written, field) });
-    if (!properties.has(field.name)) properties.set(field.name, properties.get(field.jsonName)!);
+    properties.getOrInsert(field.name, properties.get(field.jsonName)!);
   }
   return { ...message, properties: Object.fromEntries(properties) };
 }

@@ -162,8 +162,7 @@ const PATTERNS = new WeakMap<ReadonlySet<string>, Partial<Record<Scope, readonly
 /** Like `patternsOf`, but parses a token's scopes only once, because ingest asks on every request. */
 export function cachedPatternsOf(granted: ReadonlySet<string>, scope: Scope): readonly string[] | undefined {
   if (granted.has(scope)) return undefined;
-  if (!PATTERNS.has(granted)) PATTERNS.set(granted, {});
-  return (PATTERNS.get(granted)![scope] ??= patternsOf(granted, scope));
+  return (PATTERNS.getOrInsert(granted, {})[scope] ??= patternsOf(granted, scope));
 }
 
 /** Whether a token has only a narrow form of this scope. */

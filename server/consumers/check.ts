@@ -54,7 +54,7 @@ async function findSkipped(
     if (kind !== "RESTART" || to <= start) continue;
     const first = from > start ? from : start;
     records += to - first;
-    if (!firsts.has(partition)) firsts.set(partition, first);
+    firsts.getOrInsert(partition, first);
   }
   if (records === 0n) return [];
   const target = Array.from(firsts, ([partition, offset]) => `${partition}=${offset}`).join();

@@ -60,10 +60,7 @@ function describe(values: readonly unknown[], depth: number): Schema {
 function describeMembers(objects: readonly object[], depth: number): Schema {
   const members = new Map<string, unknown[]>();
   for (const object of objects) {
-    for (const [key, value] of Object.entries(object)) {
-      if (!members.has(key)) members.set(key, []);
-      members.get(key)!.push(value);
-    }
+    for (const [key, value] of Object.entries(object)) members.getOrInsert(key, []).push(value);
   }
   if (members.size === 0) return {};
   if (isMap(members, objects.filter((object) => Object.keys(object).length > 0).length))

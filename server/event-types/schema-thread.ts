@@ -50,7 +50,7 @@ function compileOnce(schema: string): Validate | string {
   if ([...compiled.keys()].reduce((sum, each) => sum + each.length + 10_000, 0) > MAX_CACHED_LENGTH)
     compiled.clear();
   try {
-    return compiled.set(schema, compileSchema(schema)).get(schema)!;
+    return compiled.getOrInsert(schema, compileSchema(schema));
   } catch (error) {
     if (error instanceof InvalidSchemaError) return error.message;
     throw error;

@@ -32,12 +32,13 @@ export function createActivityLog(
   const digests = new Set<string>();
 
   function activityOf(source: bigint): Activity {
-    let activity = unsaved.get(source);
-    if (activity === undefined) {
-      activity = { accepted: 0, missingIds: 0, missingTypes: 0, rejected: {}, rejections: [] };
-      unsaved.set(source, activity);
-    }
-    return activity;
+    return unsaved.getOrInsertComputed(source, () => ({
+      accepted: 0,
+      missingIds: 0,
+      missingTypes: 0,
+      rejected: {},
+      rejections: [],
+    }));
   }
 
   function isRepeated(digest: string): boolean {

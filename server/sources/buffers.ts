@@ -39,8 +39,11 @@ export function createBuffers(limits: BufferLimits): (source: string) => BodyBuf
   const bySource = new Map<string, Pool>();
 
   return (source) => {
-    const own = bySource.get(source) ?? { limit: limits.source, bytes: 0, drops: new Set() };
-    bySource.set(source, own);
+    const own = bySource.getOrInsertComputed(source, () => ({
+      limit: limits.source,
+      bytes: 0,
+      drops: new Set(),
+    }));
     const pools = [own, all];
     let chunks: Uint8Array[] = [];
     let [size, reserved, isWhole] = [0, 0, true];

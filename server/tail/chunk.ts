@@ -101,18 +101,15 @@ function createTailEvent(examined: ExaminedEvent): TailEvent {
     partition,
     offset,
     toMessage(form) {
-      let sized = forms.get(form);
-      if (sized === undefined) {
+      return forms.getOrInsertComputed(form, () => {
         const view = viewOf(stored);
         const { data, ...event } = view.event;
         const message =
           form === "data" || form === "json"
             ? toEventMessage(view, form === "json")
             : withPreview(toEventMessage({ ...view, event }), form === "preview" ? data?.bytes : undefined);
-        sized = { message, size: toBinary(EventSchema, message).byteLength };
-        forms.set(form, sized);
-      }
-      return sized;
+        return { message, size: toBinary(EventSchema, message).byteLength };
+      });
     },
   };
 }

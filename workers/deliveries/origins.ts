@@ -82,9 +82,7 @@ export function createOriginLimiter(): OriginLimiter {
   const limits = new Map<string, OriginLimit>();
 
   function limitOf(origin: string): OriginLimit {
-    const limit = limits.get(origin) ?? createOriginLimit(() => limits.delete(origin));
-    limits.set(origin, limit);
-    return limit;
+    return limits.getOrInsertComputed(origin, () => createOriginLimit(() => limits.delete(origin)));
   }
 
   return {

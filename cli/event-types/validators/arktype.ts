@@ -38,7 +38,7 @@ export function convertArkType(convert: Convert, { rules }: Omissions, type: obj
     const target = $ref && (root["$defs"] as Json | undefined)?.[$ref.replace("#/$defs/", "")];
     if (target) {
       if (referred.get(node)?.has(target)) return [];
-      referred.set(node, (referred.get(node) ?? new Set()).add(target));
+      referred.getOrInsert(node, new Set()).add(target);
       examine(node, target as Json);
       return [];
     }

@@ -63,8 +63,9 @@ export function writableFields(message: DescMessage): DescField[] {
 const behaviors = new Map<DescField, FieldBehavior>();
 
 export function hasBehavior(field: DescField, behavior: keyof typeof FieldBehavior): boolean {
-  if (!behaviors.has(field)) behaviors.set(field, getOption(field, field_behavior));
-  return behaviors.get(field) === FieldBehavior[behavior];
+  return (
+    behaviors.getOrInsertComputed(field, () => getOption(field, field_behavior)) === FieldBehavior[behavior]
+  );
 }
 
 export function isDuration({ message }: DescField): boolean {

@@ -63,7 +63,6 @@ export function haveSamePayload(first: CloudEvent, repeat: CloudEvent): boolean 
   if (a === undefined || b === undefined) return a === b;
   if (a.protoType !== b.protoType) return false;
   if (a.bytes.length === b.bytes.length && a.bytes.every((byte, at) => byte === b.bytes[at])) return true;
-  if (!jsonOfFirsts.has(first)) jsonOfFirsts.set(first, canonicalJson(first));
-  const json = jsonOfFirsts.get(first);
+  const json = jsonOfFirsts.getOrInsertComputed(first, () => canonicalJson(first));
   return json !== undefined && json === canonicalJson(repeat);
 }

@@ -72,11 +72,13 @@ export function createMatcher<T>(filters: readonly (readonly [PreparedFilter, T]
     const required = filter && requiredKeys(filter, keys, shares);
     if (required === undefined) unindexed.push(candidate);
     for (const { field, fieldName, value } of required ?? []) {
-      if (!indexes.has(fieldName)) indexes.set(fieldName, { field, lengths: new Set(), byValue: new Map() });
-      const { lengths, byValue } = indexes.get(fieldName)!;
+      const { lengths, byValue } = indexes.getOrInsertComputed(fieldName, () => ({
+        field,
+        lengths: new Set(),
+        byValue: new Map(),
+      }));
       if (typeof value === "string") lengths.add(value.length);
-      if (!byValue.has(value)) byValue.set(value, []);
-      byValue.get(value)!.push(candidate);
+      byValue.getOrInsert(value, []).push(candidate);
     }
   }
 

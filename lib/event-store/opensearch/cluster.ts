@@ -26,7 +26,7 @@ export interface Request {
 }
 
 /** What a connection knows about the refreshes of a list of indices. */
-export interface Refreshes {
+interface Refreshes {
   /** The versions of the indices that a caller last asked for. */
   wanted?: string;
   /** The last one that began, with the versions that it covers. Later callers may rely on it until `sharedUntil`. */

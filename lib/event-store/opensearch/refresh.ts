@@ -4,7 +4,7 @@ import { type Tx } from "#postgres/db/tx.ts";
 
 import { readVersions } from "./catalog/index-offsets.ts";
 import { type IndexRow } from "./catalog/indices.ts";
-import { type Cluster, type Refreshes } from "./cluster.ts";
+import { type Cluster } from "./cluster.ts";
 import { type Failure, toError } from "./errors.ts";
 
 /** After a refresh, the next waits twice as long as it took, up to this limit. Each leaves a small segment to merge. */
@@ -37,8 +37,7 @@ export async function refreshCommitted(
 function shareRefresh(cluster: Cluster, indices: readonly string[], versions: string): Promise<void> {
   const known = cluster.refreshes;
   if (known.size > MAX_REMEMBERED) known.clear();
-  const state: Refreshes = known.get(indices.join()) ?? { rested: Promise.resolve() };
-  known.set(indices.join(), state);
+  const state = known.getOrInsert(indices.join(), { rested: Promise.resolve() });
   if (state.last?.versions === versions && performance.now() < state.last.sharedUntil) return state.last.done;
   state.wanted = versions;
   state.next ??= state.rested.then(() => {

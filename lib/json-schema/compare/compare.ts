@@ -103,9 +103,9 @@ function compareDocuments(before: Document, after: Document): readonly Finding[]
   let steps = 0;
 
   function comparePair(was: unknown, is: unknown, path: Path): readonly Finding[] {
-    const partners = skipped.get(was) ?? new Set();
+    const partners = skipped.getOrInsert(was, new Set());
     if (partners.has(is) || (steps += 1) > MAX_STEPS) return [];
-    skipped.set(was, partners.add(is));
+    partners.add(is);
     try {
       if (path.length > MAX_DEPTH) throw new NotComparableError("It is nested too deeply.");
       const all = mergeOpposites([...compareAlternatives({ before, after, compare }, was, is, path)], path);

@@ -112,7 +112,7 @@ export function areAlike(before: Document, after: Document, was: unknown, is: un
     const [a, b] = pair as [Schema, Schema];
     if (typeOf(a) !== typeOf(b) || (typeof a !== "object" && a !== b)) return false;
     if (typeof a !== "object" || a === null || seen.get(a)?.has(b)) continue;
-    seen.set(a, (seen.get(a) ?? new Set()).add(b));
+    seen.getOrInsert(a, new Set()).add(b);
     for (const key of Array.isArray(a) ? ["length", ...Object.keys(a)] : keywordsOf(a, b)) {
       const [x, y] = [a[key], b[key]] as [Schema | undefined, Schema | undefined];
       if (x === undefined || y === undefined || /^\$(dynamic|recursive)Ref$/.test(key)) return false;

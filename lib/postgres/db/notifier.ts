@@ -67,8 +67,5 @@ export function createNotifier(
 /** Returns a function that gives the one notifier of each channel. */
 export function createNotifiers(pool: pg.Pool, listener: Listener): (channel: string) => Notifier {
   const notifiers = new Map<string, Notifier>();
-  return (channel) => {
-    if (!notifiers.has(channel)) notifiers.set(channel, createNotifier(pool, listener, channel));
-    return notifiers.get(channel)!;
-  };
+  return (channel) => notifiers.getOrInsertComputed(channel, () => createNotifier(pool, listener, channel));
 }

@@ -49,8 +49,7 @@ export async function runPipeline(
   const statements: readonly Statement[] = pooled.has(client)
     ? named.map(({ name: _name, ...rest }) => rest)
     : named;
-  const prepared = preparedIn.get(client) ?? new Set();
-  preparedIn.set(client, prepared);
+  const prepared = preparedIn.getOrInsertComputed(client, () => new Set());
   const results = await new Promise<pg.QueryResult | pg.QueryResult[]>((resolve, reject) => {
     client.query(
       new PipelineQuery(statements, prepared, (error, result) => (error ? reject(error) : resolve(result))),

@@ -134,8 +134,7 @@ function trackPrepared(client: pg.PoolClient, statement: pg.QueryConfig): pg.Que
   const { name, text } = statement;
   if (name === undefined) return statement;
   if (text.length > MAX_STATEMENT_CHARS) return withoutName(statement);
-  const entry = prepared.get(client) ?? { names: new Set(), length: 0 };
-  prepared.set(client, entry);
+  const entry = prepared.getOrInsertComputed(client, () => ({ names: new Set(), length: 0 }));
   if (!entry.names.has(name)) entry.length += text.length * weightOf(client, text);
   entry.names.add(name);
   return statement;

@@ -249,9 +249,8 @@ function toFollowers(
     const admission = admit(row, events.get(row), mustWait);
     if (admission.verdict !== "attempt") continue;
     const { delivery } = admission;
-    const run = followers.get(delivery.orderKey) ?? [];
+    const run = followers.getOrInsert(delivery.orderKey, []);
     if (row.run_index === run.length + 1) run.push(delivery);
-    followers.set(delivery.orderKey, run);
   }
   return followers;
 }

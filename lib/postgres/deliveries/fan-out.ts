@@ -72,8 +72,7 @@ export async function fanOut(
   function notePulled({ key, delayMs }: Recipient, stored: StoredEvent): void {
     pulled.add(key);
     if (delayMs || ++dueCount > MAX_LOCAL) return;
-    if (!due.has(key)) due.set(key, []);
-    due.get(key)!.push(stored);
+    due.getOrInsert(key, []).push(stored);
   }
 
   // A generator, so that only one parsed payload and one statement's rows are in memory at a time.

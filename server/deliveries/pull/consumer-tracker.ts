@@ -39,8 +39,7 @@ export function createConsumerTracker(store: ConsumerStore): ConsumerTracker {
   let availableSince = Infinity;
 
   function note(subscription: number, consumer: Consumer, isStopping = false): void {
-    const entries = bySubscription.get(subscription) ?? new Map<string, Entry>();
-    bySubscription.set(subscription, entries);
+    const entries = bySubscription.getOrInsertComputed(subscription, () => new Map());
     const caller = entries.has(storedName(consumer)) || entries.size < MAX_CONSUMERS ? consumer : UNNAMED;
     const name = storedName(caller);
     // The entry without a name stands for any number of clients.

@@ -84,7 +84,7 @@ export function createHandovers(): Handovers {
       },
     });
     const entry: Entry = { ...ref, poll, terms };
-    if (!usedIds.has(`${key} ${waitId}`)) entries.set(key, (entries.get(key) ?? new Set()).add(entry));
+    if (!usedIds.has(`${key} ${waitId}`)) entries.getOrInsertComputed(key, () => new Set()).add(entry);
     return poll;
   }
 

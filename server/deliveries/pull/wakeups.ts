@@ -49,8 +49,8 @@ export function createPullWakeups(
       if (waiting >= MAX_LONG_POLLS) return undefined;
       listener.open();
       const wakeup = createWakeup();
-      const queue = queues.get(key) ?? new Set();
-      queues.set(key, queue.add(wakeup));
+      const queue = queues.getOrInsertComputed(key, () => new Set());
+      queue.add(wakeup);
       waiting += 1;
       const isFirst = (): boolean => queue.values().next().value === wakeup;
       return {

@@ -12,15 +12,13 @@ const caches = new WeakMap<BearerLogin, () => Promise<string>>();
 
 /** Returns a token that is valid now. Rejects within `timeoutMs`, with a message that holds no secret. */
 export function bearerToken(login: BearerLogin, timeoutMs: number): Promise<string> {
-  let cache = caches.get(login);
-  if (cache === undefined) {
-    cache = createTokenCache(() =>
+  const cache = caches.getOrInsertComputed(login, () =>
+    createTokenCache(() =>
       login.mechanism === "oauthbearer"
         ? requestOAuthToken(login, timeoutMs)
         : signIamToken(login, timeoutMs),
-    );
-    caches.set(login, cache);
-  }
+    ),
+  );
   return cache();
 }
 

@@ -32,7 +32,7 @@ export async function writeOriginals(
 ): Promise<Map<string, Original>> {
   const firsts = new Map<string, Offer>();
   const { own = [], repeats = [] } = Object.groupBy(offers, ({ first }) => (first ? "repeats" : "own"));
-  for (const offer of [...own, ...repeats]) if (!firsts.has(offer.id)) firsts.set(offer.id, offer);
+  for (const offer of [...own, ...repeats]) firsts.getOrInsert(offer.id, offer);
 
   const originals = new Map<string, Original>();
   let pending: (Original & Offer)[] = [...firsts.values()];

@@ -21,7 +21,7 @@ export async function outcomesOf(
   const uncommitted = batches.flat().filter(({ id }) => !originals.get(id)!.isCommitted);
   const responsible = new Map<string, Offer>();
   for (const write of [...uncommitted.filter(isOwn), ...uncommitted])
-    if (!responsible.has(write.id)) responsible.set(write.id, write);
+    responsible.getOrInsert(write.id, write);
 
   const conflicts = await findConflicts(
     batches.flat().filter((write) => !isOwn(write)),

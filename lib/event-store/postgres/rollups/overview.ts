@@ -126,8 +126,7 @@ async function readLines(
   // The nearest midnights leave the fewest hours to add or take off. Hours that have not begun are nearly empty.
   const toEnd = endHour * 3_600_000 >= Date.now() ? Math.ceil : Math.round;
   const days = [Math.round(firstHour / 24) * 24, lastDay, toEnd(endHour / 24) * 24];
-  const ranges = remembered.get(db) ?? new Map<string, PastSums>();
-  remembered.set(db, ranges);
+  const ranges = remembered.getOrInsert(db, new Map());
   const key = `${firstHour}-${lastDay}`;
   const known = ranges.get(key) ?? { version: "", sums: "[]" };
   const [row] = await read<{ lines: Row[]; version: string; sums: string | null }>(

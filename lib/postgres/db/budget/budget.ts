@@ -103,10 +103,9 @@ function openServer(
     const plan = pools[name]!;
     const whole = plan.partOf ?? name;
     const key = JSON.stringify(options.settings ?? {});
-    if (!prefixes.has(key)) prefixes.set(key, `${prefixes.size}:`);
     const session = {
       settings: settingsOf({ ...plan, ...options }),
-      prefix: prefixes.get(key)!,
+      prefix: prefixes.getOrInsert(key, `${prefixes.size}:`),
       queryTimeoutMs: plan.statementTimeoutMs + CLIENT_GRACE_MS,
       pipeline: plan.pipeline === true,
     };

@@ -32,8 +32,7 @@ interface Disk {
 const disks = new Map<string | undefined, Disk>();
 
 function diskOf({ options: { connectionString: url } }: pg.Pool): Disk {
-  if (!disks.has(url)) disks.set(url, { refusedAt: undefined, testedAt: -Infinity });
-  return disks.get(url)!;
+  return disks.getOrInsert(url, { refusedAt: undefined, testedAt: -Infinity });
 }
 
 /** Notes every statement of a pool that fails for lack of disk space. */

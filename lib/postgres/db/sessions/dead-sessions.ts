@@ -49,8 +49,7 @@ export function watchSession(base: pg.ClientBase, url: string, limitMs: number =
   // pg's type declarations omit the property.
   const client = base as pg.Client & { readonly readyForQuery: boolean };
   const intervalMs = limitMs / 4;
-  const sweep = sweeps.get(url) ?? { time: performance.now(), suspects: [] };
-  sweeps.set(url, sweep);
+  const sweep = sweeps.getOrInsert(url, { time: performance.now(), suspects: [] });
   let answerTime = performance.now();
   const ask = (text: string): Promise<pg.QueryResult<{ id: string }>> =>
     client.query(withTimeout(text, PING_TIMEOUT_MS));

@@ -50,8 +50,7 @@ const urlsByClient = new WeakMap<pg.ClientBase, string>();
 const keptReadOnly = new WeakSet<pg.ClientBase>();
 
 function backoffsOf(url: string): SharedBackoffs {
-  if (!backoffsByUrl.has(url)) backoffsByUrl.set(url, { rejected: new Backoff(), readOnly: new Backoff() });
-  return backoffsByUrl.get(url)!;
+  return backoffsByUrl.getOrInsertComputed(url, () => ({ rejected: new Backoff(), readOnly: new Backoff() }));
 }
 
 /** The logins of one pool. */

@@ -81,8 +81,7 @@ const cache = new WeakMap<Database, CacheEntry>();
  * be read, the result has no periods.
  */
 export async function storeStatistics(db: Database): Promise<StoreStatistics> {
-  const entry = cache.get(db) ?? { last: EMPTY_SNAPSHOT, readAt: -Infinity, reading: undefined };
-  cache.set(db, entry);
+  const entry = cache.getOrInsert(db, { last: EMPTY_SNAPSHOT, readAt: -Infinity, reading: undefined });
   if (performance.now() - entry.readAt > COUNTS_TTL_MS) entry.reading ??= refresh(db, entry);
   if (entry.readAt === -Infinity) await entry.reading;
   const { statistics, headsAt } = entry.last;

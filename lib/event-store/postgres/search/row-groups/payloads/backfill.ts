@@ -83,7 +83,7 @@ async function rebuild(tx: Tx, groups: readonly StoredGroup[], extensions: reado
   const eventsByKey = new Map<string, Candidate[]>();
   await forEachInTurns(candidates, undefined, (event) => {
     const key = JSON.stringify([event.time, ...event.key]);
-    if (BigInt(event.time) < end) (eventsByKey.get(key) ?? eventsByKey.set(key, []).get(key)!).push(event);
+    if (BigInt(event.time) < end) eventsByKey.getOrInsert(key, []).push(event);
   });
 
   /** Takes rows out of their groups. With `keepAsUnknown`, they form groups whose events are always scanned. */
