@@ -36,8 +36,13 @@ export async function settingsPage({ tenants }: WeirClient<Events>, customer: st
   iframe { width: 100%; height: 100%; border: 0 }
 </style>
 <header><strong>The shop</strong> <a hidden style="color: inherit">Watch your order</a> <button>Order a kettle</button></header>
-<iframe title="Webhooks" src="${portalUrl}" allow="clipboard-write"></iframe>
 <script>
+  // If the iframe were in the HTML, the browser would ignore its new link after Back or a reload.
+  const frame = document.createElement("iframe");
+  frame.src = ${JSON.stringify(portalUrl)};
+  frame.title = "Webhooks";
+  frame.allow = "clipboard-write";
+  document.body.append(frame);
   document.querySelector("button").onclick = async () => {
     const response = await fetch("/orders", {
       method: "POST",
@@ -49,7 +54,7 @@ export async function settingsPage({ tenants }: WeirClient<Events>, customer: st
   };
   // Loading this page again gets a new link.
   addEventListener("message", ({ source, data }) => {
-    if (source === frames[0] && data?.type === "weir.portal.expired") location.reload();
+    if (source === frame.contentWindow && data?.type === "weir.portal.expired") location.reload();
   });
 </script>`;
 }

@@ -205,7 +205,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       replace: { '4000, "127.0.0.1"': '"embed.sock"' },
       before: "eventually 'curl -s --unix-socket embed.sock http://localhost/' &",
       isEndless: true,
-      prints: /<iframe src="http:.*#token=weir_tt_/,
+      prints: /frame\.src = "http:.*#token=weir_tt_/,
     },
     {
       has: "tenants whoami",

@@ -105,7 +105,8 @@ test.skipIf(!HAS_CHROMIUM)(
     // What a browser does to a frame if it blocks third-party cookies.
     await page.addInitScript(`for (const name of ["localStorage", "sessionStorage"])
       Object.defineProperty(window, name, { get() { throw new DOMException("Denied", "SecurityError"); } })`);
-    await page.reload();
+    await page.goto(`${origin}/elsewhere`);
+    await page.goBack();
     const portal = page.frameLocator("iframe");
 
     await button(portal, "Add endpoint").click();

@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Browser, chromium } from "playwright-core";
+import { type Browser, chromium, type LaunchOptions } from "playwright-core";
 
 const INSTALLED = process.env["WEIR_TEST_CHROMIUM"];
 const IS_REQUIRED = process.env["WEIR_TEST_INTEROP"] === "required";
@@ -16,14 +16,14 @@ function hasNss(): boolean {
   return error === undefined && stdout.includes("libnss3.so");
 }
 
-export async function launchChromium(): Promise<Browser> {
+export async function launchChromium(options: LaunchOptions = {}): Promise<Browser> {
   const executablePath = INSTALLED ?? (await (await import("@sparticuz/chromium")).default.executablePath());
   // The sandbox does not work as root. The package's default arguments would disable CORS checks.
   // Without a GPU, Chromium would emulate one, which takes more CPU than drawing in software.
-  const args = ["--no-sandbox", "--font-render-hinting=none", "--disable-gpu"];
+  const args = ["--no-sandbox", "--font-render-hinting=none", "--disable-gpu", ...(options.args ?? [])];
   for (let tries = 1; ; tries += 1) {
     try {
-      return await chromium.launch({ executablePath, args });
+      return await chromium.launch({ ...options, executablePath, args });
     } catch (error) {
       // Another test file may still be unpacking the executable.
       if (tries === LAUNCH_TRIES) throw error;

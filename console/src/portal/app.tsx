@@ -15,7 +15,7 @@ import { EmptyState, ErrorNotice } from "../ui/feedback.tsx";
 import { type Account, AccountContext, portalDefaults } from "./account.tsx";
 import { Brand, RETURN_URL } from "./brand.tsx";
 import { Header } from "./header.tsx";
-import { IS_EMBEDDED, rememberPage, returnToPage } from "./link.ts";
+import { askForLink, rememberPage, returnToPage } from "./link.ts";
 
 const Endpoints = lazy(() => import("./endpoints/list.tsx"));
 const Endpoint = lazy(() => import("./endpoints/detail.tsx"));
@@ -41,7 +41,7 @@ export function Portal() {
     if (tenant === undefined) return;
     if (!isRejected) return returnToPage(tenant);
     rememberPage(tenant);
-    if (IS_EMBEDDED) parent.postMessage({ type: "weir.portal.expired" }, "*");
+    askForLink();
   }, [tenant, isRejected]);
 
   if (current === undefined || isRejected) return <NoAccess isExpired={isRejected} />;

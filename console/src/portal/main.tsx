@@ -4,8 +4,9 @@ import "./portal.css";
 import { render } from "../shell/render.tsx";
 import { Portal } from "./app.tsx";
 import { applyBrandColor } from "./brand.tsx";
-import { openLink } from "./link.ts";
+import { openLink, watchLink } from "./link.ts";
 
 applyBrandColor();
 openLink();
-render(<Portal />);
+const root = render(<Portal />);
+watchLink(() => root.unmount());

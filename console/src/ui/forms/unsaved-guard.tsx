@@ -4,14 +4,18 @@ import { navigate } from "wouter/use-browser-location";
 import { Button } from "../button.tsx";
 import { Dialog } from "../dialog.tsx";
 
-/** While it is rendered, asks before the user leaves the page. A browser without the Navigation API asks only on unloading. */
+/**
+ * While it is rendered, asks before the user leaves the page. A browser without the Navigation API asks only on unloading,
+ * and a frame never asks on unloading.
+ */
 export function UnsavedGuard() {
   const [attempt, setAttempt] = useState<NavigateEvent>();
   const isDiscarded = useRef(false);
   useEffect(() => {
     const listeners = new AbortController();
     const { signal } = listeners;
-    addEventListener("beforeunload", (event) => event.preventDefault(), { signal });
+    // In a frame, the question would let the user refuse the next account's link, and stay in the previous account.
+    if (parent === window) addEventListener("beforeunload", (event) => event.preventDefault(), { signal });
     const ask = (event: NavigateEvent): void => {
       const { sameDocument, url } = event.destination;
       const staysOnPage = url.split("#")[0] === location.href.split("#")[0];
