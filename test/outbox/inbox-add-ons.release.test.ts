@@ -29,7 +29,7 @@ afterAll(() => shop[Symbol.asyncDispose]());
 
 it("refuses Kysely on postgres.js before it calls a handler", async () => {
   const { PostgresJSDialect } = require("kysely-postgres-js");
-  const dialect = new PostgresJSDialect({ postgres: require("postgres")(shop.ownerUrl) });
+  const dialect = new PostgresJSDialect({ postgres: require("postgres").default(shop.ownerUrl) });
   const [db, handle] = [new (require("kysely").Kysely)({ dialect }), vi.fn<() => void>()];
   onTestFinished(() => db.destroy());
   for (const database of [db, (run: unknown) => db.transaction().execute(run)])
