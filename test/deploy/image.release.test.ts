@@ -78,8 +78,8 @@ test("the Dockerfile's commands make an installation that serves", { timeout: IN
   // Only root can run a command as the image's user. For any other caller, the modes have to show it.
   const user = process.getuid?.() === 0 ? { uid: 1000, gid: 1000 } : {};
   chmodSync(folder.path, 0o755);
-  const config = spawnSync(`${entryPoint} config`, { cwd, env, ...user, shell: true, encoding: "utf8" });
-  expect(config).toMatchObject({ status: 0, stderr: "" });
+  const version = spawnSync(`${entryPoint} --version`, { cwd, env, ...user, shell: true, encoding: "utf8" });
+  expect(version).toMatchObject({ status: 0, stderr: "" });
   const closedToOthers = "! -perm -o=r -o -perm -u=x ! -perm -o=x";
   expect(await shell(cwd, `find app ! -type l \\( ${closedToOthers} \\) | head`)).toBe("");
   // The flag comes before the setting.
