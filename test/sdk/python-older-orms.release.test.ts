@@ -6,14 +6,14 @@ import { testLibraryVersions } from "./python-differential.suite.ts";
 import { testPythonScenarios } from "./scenarios/python.suite.ts";
 
 /** Django's long-term support release, and the previous minor release of SQLAlchemy. */
-const ORMS = "Django==5.2.20 SQLAlchemy==2.0.44 greenlet==3.5.6 psycopg2-binary==2.9.11";
+const ORMS = "Django==5.2.20 SQLAlchemy==2.0.44";
 
 describe.skipIf("missing" in python)("the Python inbox with older ORMs", () => {
   beforeAll(installPackage, TIMEOUT_MS);
   beforeAll(async () => {
     await bash(`
       (unset PIP_CONSTRAINT; pip install ${OLDER_DRIVERS} ${ORMS})
-      pip install pytest Flask; pip install --no-deps Flask-SQLAlchemy`);
+      pip install asyncpg greenlet psycopg2-binary pytest Flask; pip install --no-deps Flask-SQLAlchemy`);
   }, TIMEOUT_MS);
 
   testPythonScenarios(join(project, ".venv/bin/python"), "orms");

@@ -7,7 +7,7 @@ import { testPythonScenarios } from "./scenarios/python.suite.ts";
 describe.skipIf("missing" in python)("the Python inbox with older database libraries", () => {
   beforeAll(installPackage, TIMEOUT_MS);
   beforeAll(async () => {
-    await bash(`unset PIP_CONSTRAINT; pip install ${OLDER_DRIVERS}`);
+    await bash(`pip install asyncpg; unset PIP_CONSTRAINT; pip install ${OLDER_DRIVERS}`);
   }, TIMEOUT_MS);
 
   testPythonScenarios(join(project, ".venv/bin/python"), "olderLibraries");

@@ -5,19 +5,21 @@ import { expect, test } from "vitest";
 import * as shared from "../../sdk/inbox/shared-sql.ts";
 import { MARK_WAIT_MS } from "../../sdk/inbox/statements.ts";
 import { recordEventStatement } from "../../sdk/outbox.ts";
-import { need, offer } from "../support/programs/toolchains.ts";
+import { CHECK_PYTHON, need, offer } from "../support/programs/toolchains.ts";
 
-const python = await offer("the Python package's SQL", () => need("python3", ["--version"], "Python 3"));
+const python = await offer("the Python package's SQL", () =>
+  need("python3", ["-c", CHECK_PYTHON], "Python 3.15 or newer"),
+);
 const FOLDER = join(import.meta.dirname, "../../sdk/python/src/weir/_inbox");
 
 /** Prints the files' constants as JSON. It runs only their functions' definitions and their constants, and so needs no packages. */
 const READ_CONSTANTS = `
-import __future__, ast, json, sys
+import ast, json, sys
 names = {}
 for path in sys.argv[1:]:
     for node in ast.parse(open(path).read()).body:
         if isinstance(node, ast.FunctionDef) or isinstance(node, ast.Assign) and node.targets[0].id.isupper():
-            exec(compile(ast.Module([node], []), path, "exec", __future__.annotations.compiler_flag), names)
+            exec(compile(ast.Module([node], []), path, "exec"), names)
 print(json.dumps({name: value for name, value in names.items() if isinstance(value, str)}))`;
 
 const withSingleSpaces = (sql: string): string => sql.replaceAll(/\s+/g, " ");

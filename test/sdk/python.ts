@@ -7,13 +7,13 @@ import { onTestFinished } from "vitest";
 import { bundledWeir } from "../support/cli/bundled-weir.ts";
 import { copyRepository } from "../support/programs/package.ts";
 import { blocksOf } from "../support/markdown.ts";
-import { need, type Offer, offer, run } from "../support/programs/toolchains.ts";
+import { CHECK_PYTHON, need, type Offer, offer, run } from "../support/programs/toolchains.ts";
 
 // Installs sdk/python as its README says, in a new virtual environment.
 
 export const TIMEOUT_MS = 600_000;
-/** Releases that are about a year old. sdk/python/README.md lists them. */
-export const OLDER_DRIVERS = "asyncpg==0.30.0 psycopg==3.2.13 psycopg-binary==3.2.13 psycopg-pool==3.2.8";
+/** The oldest releases with wheels for Python 3.15. docs/reference/inbox.md lists the tested versions. */
+export const OLDER_DRIVERS = "psycopg==3.3.6 psycopg-binary==3.3.6 psycopg-pool==3.2.8";
 /** The files that the build and the tests read from the clone. The build leaves out what .gitignore lists. */
 const CLONED = /^(\.gitignore$|proto\/|sdk\/python\/|test\/sdk\/python-examples\.txt$)/;
 const BLOCKS = blocksOf("sdk/python/README.md");
@@ -24,11 +24,7 @@ export const project: string = join(folder, "project");
 export const sources: string = join(clone, "sdk/python");
 
 export const python: Offer<void> = await offer("the Python package", () =>
-  need(
-    "python3",
-    ["-c", "import ensurepip, sys; sys.exit(sys.version_info < (3, 11))"],
-    "Python 3.11 with venv",
-  ),
+  need("python3", ["-c", `import ensurepip; ${CHECK_PYTHON}`], "Python 3.15 with venv"),
 );
 
 /** The variables of every script. Tests add to them. */

@@ -37,9 +37,9 @@ class Answer:
     headers: dict[str, str] = field(default_factory=dict)
 
 
-Forward = Callable[[bytes], Answer]
+type Forward = Callable[[bytes], Answer]
 # Gets a request's body and a way to send one to Weir. Returning None closes the connection without a response.
-Fault = Callable[[bytes, Forward], Answer | None]
+type Fault = Callable[[bytes, Forward], Answer | None]
 
 
 class Proxy(ThreadingHTTPServer):
@@ -149,7 +149,7 @@ def proxy() -> Iterator[Proxy]:
         server.shutdown()
 
 
-Consuming = Callable[..., AbstractContextManager[None]]
+type Consuming = Callable[..., AbstractContextManager[None]]
 
 
 @pytest.fixture(params=["blocking", pytest.param("async", marks=pytest.mark.release)])

@@ -61,7 +61,7 @@ class Run:
     def hook(self, name: object) -> None:
         self.seen.append((name, committed_amounts()))
 
-    def end(self, error: str) -> "Run":
+    def end(self, error: str) -> Run:
         self.rows, self.error = observer().execute(ROWS).fetchone(), error
         return self
 

@@ -15,8 +15,8 @@ from test_orms import django_database
 import weir
 import weir.django
 
-Service = Callable[[str, Run], object]
-Compare = Callable[..., tuple[Run, Run]]
+type Service = Callable[[str, Run], object]
+type Compare = Callable[..., tuple[Run, Run]]
 
 
 class Cart(models.Model):

@@ -18,7 +18,7 @@ from test_inbox import URL
 
 import weir
 
-Service = Callable[[Any, Run], Any]
+type Service = Callable[[Any, Run], Any]
 DUPLICATE = psycopg.errors.UniqueViolation, asyncpg.UniqueViolationError
 NOTHING = ["{1,0,0}"], list[int]()
 

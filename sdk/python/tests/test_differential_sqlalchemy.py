@@ -31,8 +31,8 @@ from test_orms import attempts, url_for
 
 import weir
 
-Service = Callable[[Any, Run], Any]
-Compare = Callable[..., tuple[Run, Run]]
+type Service = Callable[[Any, Run], Any]
+type Compare = Callable[..., tuple[Run, Run]]
 
 
 class Base(AsyncAttrs, DeclarativeBase):
@@ -44,7 +44,7 @@ class Line(Base):
     id: Mapped[int] = mapped_column(primary_key=True)
     cart_id: Mapped[int] = mapped_column(ForeignKey("carts.id"))
     amount: Mapped[int]
-    cart: Mapped["Cart"] = relationship(back_populates="lines")
+    cart: Mapped[Cart] = relationship(back_populates="lines")
 
 
 class Cart(Base):

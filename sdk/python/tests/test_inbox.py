@@ -85,7 +85,7 @@ def consume_once_async(driver: str, name: str, handler: Callable[..., Awaitable[
 async def tx_has_the_type_of_the_pools_connections(
     blocking: ConnectionPool[psycopg.Connection[DictRow]],
     psycopg_async: AsyncConnectionPool[psycopg.AsyncConnection[TupleRow]],
-    other: "asyncpg.Pool[asyncpg.Record]",
+    other: asyncpg.Pool[asyncpg.Record],
     client: weir.Client,
 ) -> None:
     """Only mypy reads this."""

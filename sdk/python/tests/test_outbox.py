@@ -32,7 +32,7 @@ import weir.django
 
 EVENT: weir.NewEvent = {"source": "/refused", "type": "t"}
 
-Record = Callable[[weir.NewEvent], str]
+type Record = Callable[[weir.NewEvent], str]
 
 
 class RollbackError(Exception):

@@ -8,7 +8,7 @@ import pytest
 
 from weir._inbox.permits import Permits
 
-Requests = list[tuple[Future[None], ExitStack]]
+type Requests = list[tuple[Future[None], ExitStack]]
 
 
 def request(permits: Permits, consumer: str, count: int) -> Requests:

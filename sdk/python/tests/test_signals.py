@@ -13,7 +13,7 @@ from weir.gen.weir.v1.search_connect import SearchServiceClientSync
 from weir.gen.weir.v1.search_pb import GetEventRequest
 
 EVENT: weir.NewEvent = {"source": "/signals", "type": "t"}
-Interrupt = Callable[[Callable[..., None]], Fault]
+type Interrupt = Callable[[Callable[..., None]], Fault]
 
 
 class TimeLimitError(Exception):

@@ -9,7 +9,7 @@ from conftest import stored
 from standardwebhooks import Webhook, WebhookVerificationError
 
 import weir
-from weir.testing import create_async_test_client, create_test_client, sign_webhook
+from weir.testing import create_async_test_client, create_test_client, run_handler, sign_webhook
 
 EVENT: weir.NewEvent = {"source": "/a", "type": "t"}
 SECRET = f"whsec_{b64encode(bytes(range(32))).decode()}"
@@ -98,3 +98,12 @@ def test_only_an_id_without_a_time_or_key_gets_a_derived_key() -> None:
     client.publish_all([event, bare, {**event, "time": datetime.now(UTC)}, {**event, "idempotency_key": "own"}])
     keys = [each.extensions.get("weiridempotencykey") for each in client.published]
     assert keys == ["weir-09c3d42c98678ed1188469cd65a10d82", None, None, "own"]
+
+
+def test_a_handler_may_declare_a_wider_type_for_its_transaction() -> None:
+    """mypy makes this check."""
+
+    def widen(delivery: weir.InboxDelivery[bool]) -> weir.InboxDelivery[int]:
+        return delivery
+
+    assert run_handler(lambda _, delivery: widen(delivery).tx, {"source": "/a", "type": "t"}, tx=True).recorded == []

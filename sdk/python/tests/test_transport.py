@@ -19,7 +19,7 @@ import weir
 from weir._pools import proxy_of
 
 EVENT: weir.NewEvent = {"source": "/a", "type": "t"}
-Publish = Callable[[str, float], weir.Receipt]
+type Publish = Callable[[str, float], weir.Receipt]
 
 PRELUDE = """
 import asyncio, math, os, signal, sys, pyqwest, weir

@@ -2,7 +2,7 @@
 
 import os
 import uuid
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from urllib.parse import urlsplit
 
 import grpc
@@ -30,7 +30,7 @@ event = CloudEvent(
     type="com.example.order.placed",
     text_data='{"amount":120}',
 )
-event.attributes["time"].ce_timestamp.FromDatetime(datetime.now(timezone.utc))
+event.attributes["time"].ce_timestamp.FromDatetime(datetime.now(UTC))
 event.attributes["datacontenttype"].ce_string = "application/json"
 only_this = f'id = "{event.id}" data.amount > 100'
 

@@ -83,7 +83,6 @@ const SUITES = {
     ["blocking", [...SCENARIOS, ...RELEASE, ...OWN_TRANSACTION_SCENARIOS]],
   ],
   olderLibraries: [
-    ["asyncpg", [...ASYNCPG, ...OUTAGES]],
     ["asyncio", [...ASYNCIO, ...OUTAGES]],
     ["blocking", [...BLOCKING, ...OUTAGES]],
   ],

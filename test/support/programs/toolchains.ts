@@ -29,11 +29,13 @@ export async function offer<T>(name: string, prepare: () => Promise<T>): Promise
   }
 }
 
+/** A Python program that fails if Python is too old. */
+export const CHECK_PYTHON = "import sys; sys.exit(sys.version_info < (3, 15))";
+
 /** Installs a requirements file for this run from pip's configured index, and returns the environment that finds it. */
 export async function installPython(requirements: string): Promise<Readonly<Record<string, string>>> {
   const packages = mkdtempSync(join(tmpdir(), "weir-python-"));
-  const isNewEnough = "import sys; sys.exit(sys.version_info < (3, 15))";
-  await need("python3", ["-c", isNewEnough], "Python 3.15 or newer");
+  await need("python3", ["-c", CHECK_PYTHON], "Python 3.15 or newer");
   const install = [
     "-m",
     "pip",
@@ -47,7 +49,7 @@ export async function installPython(requirements: string): Promise<Readonly<Reco
   const what = ["--target", packages, "--requirement", requirements];
   await need("python3", [...install, ...limits, ...what], `the packages in ${requirements}`);
   // Each module is compiled only once, even on a machine that turns bytecode files off.
-  return { PYTHONPATH: packages, PYTHONUTF8: "1", PYTHONDONTWRITEBYTECODE: "" };
+  return { PYTHONPATH: packages, PYTHONDONTWRITEBYTECODE: "" };
 }
 
 interface Options {

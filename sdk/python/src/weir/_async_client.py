@@ -10,7 +10,7 @@ from connectrpc.errors import ConnectError
 
 from ._base_client import BaseClient, export_request, search_request
 from ._deliveries.consume import BatchOptions, ConsumeOptions, Consumer
-from ._deliveries.handler import AsyncDelivery, AsyncInboxDelivery, Handlers, Tx
+from ._deliveries.handler import AsyncDelivery, AsyncInboxDelivery, Handlers
 from ._errors import WeirError, decoded_errors, raise_if_cancelled
 from ._event import Event, to_event
 from ._inbox.inbox import AsyncInbox
@@ -67,7 +67,7 @@ class AsyncClient(BaseClient):
 
     async def search(
         self, filter: str = "", *, order_by: Literal["time desc", "time"] = "time desc", with_data: bool = False
-    ) -> AsyncGenerator[Event, None]:
+    ) -> AsyncGenerator[Event]:
         """Like `Client.search`, for `async for`."""
         if with_data:
             search = self.service(SearchServiceClient, timeout=math.inf)
@@ -111,7 +111,7 @@ class AsyncClient(BaseClient):
         **options: Unpack[ConsumeOptions[asyncio.Event, AsyncDelivery]],
     ) -> None: ...
     @overload
-    async def consume(
+    async def consume[Tx](
         self,
         subscription: str,
         handler: Handlers[AsyncInboxDelivery[Tx]],
@@ -138,7 +138,7 @@ class AsyncClient(BaseClient):
         **options: Unpack[BatchOptions[asyncio.Event, AsyncDelivery]],
     ) -> None: ...
     @overload
-    async def consume_batch(
+    async def consume_batch[Tx](
         self,
         subscription: str,
         handler: Callable[[list[Event], list[AsyncInboxDelivery[Tx]], Tx], object],

@@ -4,7 +4,7 @@ import math
 import re
 import sys
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import pyqwest
 from connectrpc.client import ConnectClient, ConnectClientSync
@@ -17,10 +17,6 @@ from ._log import Log, Logger
 from ._signals import raise_if_from_signal
 from ._transport import Transport
 from .gen.weir.v1.search_pb import ExportEventsRequest, SearchEventsRequest, Summary
-
-Service = TypeVar("Service", bound=ConnectClientSync | ConnectClient)
-Request = TypeVar("Request")
-Response = TypeVar("Response")
 
 
 class BaseClient:
@@ -44,7 +40,9 @@ class BaseClient:
     def _has_succeeded(self) -> bool:
         return self._interceptor.has_succeeded
 
-    def service(self, client_class: type[Service], *, timeout: float | None = None) -> Service:
+    def service[Service: ConnectClientSync | ConnectClient](
+        self, client_class: type[Service], *, timeout: float | None = None
+    ) -> Service:
         """Creates a generated client from `weir.gen`, synchronous or asynchronous, with this URL and key.
 
         `timeout` defaults to this client's timeout. For a stream, pass `math.inf`. The generated clients do not retry,
@@ -134,7 +132,7 @@ class UnaryChecks:
     def __init__(self, log: Log) -> None:
         self._log = log
 
-    def intercept_unary_sync(
+    def intercept_unary_sync[Request, Response](
         self,
         call_next: Callable[[Request, RequestContext[Any, Any]], Response],
         request: Request,
@@ -143,7 +141,7 @@ class UnaryChecks:
         check_request(request, ctx)
         return self._report(ctx.method.name, request, call_next(request, ctx))
 
-    async def intercept_unary(
+    async def intercept_unary[Request, Response](
         self,
         call_next: Callable[[Request, RequestContext[Any, Any]], Awaitable[Response]],
         request: Request,
@@ -152,7 +150,7 @@ class UnaryChecks:
         check_request(request, ctx)
         return self._report(ctx.method.name, request, await call_next(request, ctx))
 
-    def _report(self, method: str, request: object, response: Response) -> Response:
+    def _report[Response](self, method: str, request: object, response: Response) -> Response:
         is_change = method.startswith("Update") and not getattr(request, "validate_only", False)
         if is_change and (cleared := getattr(response, "cleared_fields", None)):
             self._log.warn("%s cleared what its mask selects and the request left out: %s.", method, ", ".join(cleared))

@@ -16,7 +16,7 @@ class ReceivedEvent(Protocol):
     def extensions(self) -> Mapping[str, str]: ...
 
 
-Cause = ReceivedEvent | Mapping[str, Any]
+type Cause = ReceivedEvent | Mapping[str, Any]
 
 
 def cause_extensions(cause: Cause) -> dict[str, str]:

@@ -12,7 +12,7 @@ from connectrpc.errors import ConnectError
 
 from ._base_client import BaseClient, export_request, search_request
 from ._deliveries.consume import STOP_POLL, BatchOptions, ConsumeOptions, Consumer
-from ._deliveries.handler import Delivery, Handlers, InboxDelivery, Tx
+from ._deliveries.handler import Delivery, Handlers, InboxDelivery
 from ._deliveries.threads import DaemonThreads
 from ._errors import WeirError, decoded_errors
 from ._event import Event, to_event
@@ -143,7 +143,7 @@ class Client(BaseClient):
         **options: Unpack[ConsumeOptions[threading.Event, Delivery]],
     ) -> None: ...
     @overload
-    def consume(
+    def consume[Tx](
         self,
         subscription: str,
         handler: Handlers[InboxDelivery[Tx]],
@@ -197,7 +197,7 @@ class Client(BaseClient):
         **options: Unpack[BatchOptions[threading.Event, Delivery]],
     ) -> None: ...
     @overload
-    def consume_batch(
+    def consume_batch[Tx](
         self,
         subscription: str,
         handler: Callable[[list[Event], list[InboxDelivery[Tx]], Tx], object],

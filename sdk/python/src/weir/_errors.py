@@ -107,7 +107,7 @@ def parse_retry_after(header: str) -> float | None:
     try:
         date = parsedate_tz(header)
         return None if date is None else min(max(0.0, mktime_tz(date) - time.time()), MAX_RETRY_AFTER)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -8,19 +8,17 @@ thread instead, because it calls the application's log handlers, whose sockets g
 import asyncio
 import sys
 from collections.abc import Coroutine
-from typing import Any, TypeVar
-
-Result = TypeVar("Result")
+from typing import Any
 
 # What asyncio keeps for a thread: the running loop, its current task, and the hooks of async generators.
-ThreadState = tuple[Any, Any, tuple[Any, Any]]
+type ThreadState = tuple[Any, Any, tuple[Any, Any]]
 
 
 def uses_gevent() -> bool:
     return (monkey := sys.modules.get("gevent.monkey")) is not None and monkey.is_module_patched("threading")
 
 
-def run_event_loop(coroutine: Coroutine[Any, Any, Result]) -> Result:
+def run_event_loop[Result](coroutine: Coroutine[Any, Any, Result]) -> Result:
     """Like `asyncio.run`. Under gevent, only the calling greenlet sees the event loop."""
     if not uses_gevent():
         return asyncio.run(coroutine)
@@ -64,7 +62,4 @@ def swap_state(state: ThreadState) -> ThreadState:
 
 
 def swap_task(loop: object, task: object) -> object:
-    """Before Python 3.14, the current task belongs to the loop instead of the thread."""
-    if sys.version_info >= (3, 14) and loop is not None:
-        return asyncio.tasks._swap_current_task(loop, task)
-    return None
+    return None if loop is None else asyncio.tasks._swap_current_task(loop, task)  # type: ignore[attr-defined]

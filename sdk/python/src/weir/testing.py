@@ -14,7 +14,7 @@ from protobuf.wkt import Timestamp
 
 from ._admission import as_received, attributes_of, rejection_of
 from ._async_client import AsyncClient
-from ._base_client import BaseClient, Service
+from ._base_client import BaseClient
 from ._client import Client
 from ._event import Event
 from ._inbox.run_handler import HandlerRun, run_batch_handler, run_batch_handler_async, run_handler, run_handler_async
@@ -47,7 +47,7 @@ class _Recorder(BaseClient):
         self.published: list[Event] = []
         """The accepted events in order, as a handler would get them. An event that is published twice appears twice."""
 
-    def service(self, client_class: type[Service], *, timeout: float | None = None) -> Service:
+    def service[Service](self, client_class: type[Service], *, timeout: float | None = None) -> Service:
         raise NotImplementedError("A test client can only publish. Test other calls against a real Weir.")
 
     def _record(self, publication: Publication) -> Publication:

@@ -5,7 +5,7 @@ import json
 import os
 import pkgutil
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from io import BytesIO
 
 import weir_api
@@ -20,7 +20,7 @@ modules = [importlib.import_module(each.name) for each in pkgutil.walk_packages(
 
 client = weir_api.AuthenticatedClient(base_url=os.environ["WEIR_URL"], token=os.environ["WEIR_TOKEN"])
 source = os.environ["SOURCE"]
-now = datetime.now(timezone.utc)
+now = datetime.now(UTC)
 
 
 def cloud_event(id: str) -> models.CloudEvent:

@@ -184,7 +184,7 @@ class Call:
             task.name, task.lease.pulled.attempt, task.lease.lost, is_last_attempt=task.lease.pulled.last_attempt
         )
         if transaction:
-            delivery.tx = transaction.tx
+            delivery._tx = transaction.tx
             delivery._record = partial(transaction.record_async if is_async else transaction.record, event)
         return delivery  # type: ignore[no-any-return]
 

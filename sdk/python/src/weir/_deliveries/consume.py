@@ -10,7 +10,7 @@ from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Generic, Literal, TypedDict
+from typing import Any, Literal, TypedDict
 
 from .._errors import WeirError, is_retryable
 from .._inbox.inbox import AsyncInbox, BaseInbox, Inbox
@@ -21,7 +21,7 @@ from ..gen.weir.v1.delivery_pb import PullDeliveriesRequest
 from .call import Call, Handling
 from .callbacks import Callbacks
 from .event_loop import EventLoopWatch
-from .handler import AnyDelivery, Flag, checked, handlers_by_type
+from .handler import checked, handlers_by_type
 from .leases import Calls, Lease, Leases
 from .presence import Presence
 from .pull import Puller
@@ -52,7 +52,7 @@ LAST_ROLLBACK = 4
 TRANSIENT_REASONS = ("INTERNAL", "CANCELLED", "QUERY_TIMEOUT")
 
 
-class SharedOptions(TypedDict, Generic[Flag, AnyDelivery], total=False):
+class SharedOptions[Flag, AnyDelivery](TypedDict, total=False):
     name: str | None
     version: str | None
     max_lease: float | None
@@ -61,14 +61,14 @@ class SharedOptions(TypedDict, Generic[Flag, AnyDelivery], total=False):
     on_error: Callable[[BaseException, AnyDelivery], object] | None
 
 
-class ConsumeOptions(SharedOptions[Flag, AnyDelivery], total=False):
+class ConsumeOptions[Flag, AnyDelivery](SharedOptions[Flag, AnyDelivery], total=False):
     """The options of `consume`, except `inbox`."""
 
     concurrency: int | None
     prefetch: bool | None
 
 
-class BatchOptions(SharedOptions[Flag, AnyDelivery], total=False):
+class BatchOptions[Flag, AnyDelivery](SharedOptions[Flag, AnyDelivery], total=False):
     """The options of `consume_batch`, except `inbox`."""
 
     concurrency: int

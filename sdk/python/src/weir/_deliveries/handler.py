@@ -7,15 +7,13 @@ import threading
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any, ClassVar, Generic, TypeVar
+from typing import Any, ClassVar
 
 from .._event import Event
 from .._new_event import NewEvent
 
-Flag = TypeVar("Flag", threading.Event, asyncio.Event)
-Tx = TypeVar("Tx", covariant=True)
-AnyDelivery = TypeVar("AnyDelivery")
-Handlers = Callable[[Event, AnyDelivery], object] | Mapping[str, Callable[[Event, AnyDelivery], object]]
+type Handler[AnyDelivery] = Callable[[Event, AnyDelivery], object]
+type Handlers[AnyDelivery] = Handler[AnyDelivery] | Mapping[str, Handler[AnyDelivery]]
 """The handler of `consume`, or one for each event type."""
 
 MAX_RETRY_DELAY = 86400
@@ -23,7 +21,7 @@ MAX_POSTPONEMENT = 90 * 86400
 
 
 @dataclass(init=False, unsafe_hash=True)
-class BaseDelivery(Generic[Flag]):
+class BaseDelivery[Flag: (threading.Event, asyncio.Event)]:
     name: str
     """The resource name, "subscriptions/{id}/deliveries/{id}". It is the same for every attempt."""
     attempt: int
@@ -80,15 +78,19 @@ class AsyncDelivery(BaseDelivery[asyncio.Event]):
     _flag_class = asyncio.Event
 
 
-class InboxDelivery(Delivery, Generic[Tx]):
+class InboxDelivery[Tx](Delivery):
     """The delivery of a handler with the option `inbox`.
 
     `tx` and `record` raise an InboxError once the handler has returned.
     """
 
-    tx: Tx
-    """The connection or session of the transaction that marks the event. The consumer commits or rolls it back."""
+    _tx: Tx
     _record: Callable[[NewEvent], str]
+
+    @property
+    def tx(self) -> Tx:
+        """The connection or session of the transaction that marks the event. The consumer commits or rolls it back."""
+        return self._tx
 
     def record(self, event: NewEvent) -> str:
         """Records an event in the outbox as part of `tx`, and returns the event's name.
@@ -99,11 +101,16 @@ class InboxDelivery(Delivery, Generic[Tx]):
         return self._record(event)
 
 
-class AsyncInboxDelivery(AsyncDelivery, Generic[Tx]):
+class AsyncInboxDelivery[Tx](AsyncDelivery):
     """An `InboxDelivery` for a handler of `AsyncClient`."""
 
-    tx: Tx
+    _tx: Tx
     _record: Callable[[NewEvent], Coroutine[Any, Any, str]]
+
+    @property
+    def tx(self) -> Tx:
+        """Like `InboxDelivery.tx`."""
+        return self._tx
 
     def record(self, event: NewEvent) -> Coroutine[Any, Any, str]:
         """Like `InboxDelivery.record`. The attempt also fails if the handler does not await it."""

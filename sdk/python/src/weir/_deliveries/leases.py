@@ -55,7 +55,7 @@ class Pull:
     may_prefetch: bool
     """Whether the subscription lets a consumer hold more than it can begin, and give back what has waited."""
     may_delay_acks: bool
-    extended: dict[str, "Lease"] = field(default_factory=dict)
+    extended: dict[str, Lease] = field(default_factory=dict)
     extending: asyncio.Task[None] = field(init=False)
 
 

@@ -34,10 +34,10 @@ class Task:
     """Times are those of time.monotonic. Only the scheduler changes it."""
 
     lease: Lease
-    previous: "Task | None"
+    previous: Task | None
     """The task before it in its run. It may begin only after that one has succeeded, or in the same batch."""
     state: State = State.WAITING
-    part: "Task | None" = None
+    part: Task | None = None
     """After its batch has failed, the first task of the part with which it is tried again."""
     has_succeeded: bool = False
 

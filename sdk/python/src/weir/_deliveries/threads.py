@@ -10,7 +10,7 @@ from contextlib import suppress
 from functools import partial
 
 # Gets a call's result, or else its error.
-Settle = Callable[[object, BaseException | None], object]
+type Settle = Callable[[object, BaseException | None], object]
 
 
 class DaemonThreads:

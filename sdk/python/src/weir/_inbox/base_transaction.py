@@ -12,10 +12,10 @@ from ..gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 from .guard import Gate
 from .statements import effect_of
 
-Phase = Literal["waiting", "connecting", "marking", "handling", "checking", "committing"]
+type Phase = Literal["waiting", "connecting", "marking", "handling", "checking", "committing"]
 """How far a transaction has come. transaction.py draws the phases."""
 
-Work = Callable[[list[int]], Coroutine[None, None, BaseException | None]]
+type Work = Callable[[list[int]], Coroutine[None, None, BaseException | None]]
 """Calls the handler with the events at these positions, and returns its error."""
 
 

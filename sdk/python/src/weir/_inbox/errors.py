@@ -4,7 +4,7 @@ from typing import Literal
 
 from .._deliveries.handler import RejectDelivery
 
-Reason = Literal[
+type Reason = Literal[
     "CONNECTION_TIMEOUT",
     "EVENT_LOCKED",
     "DATABASE_ERROR",

@@ -5,13 +5,11 @@ import inspect
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 from types import MethodType
-from typing import Any, ClassVar, Protocol, TypeVar, cast
+from typing import Any, ClassVar, Protocol, cast
 
 from .._libraries import is_a
 from .errors import InboxError, rolled_back_by_handler
 from .statements import Statement
-
-T = TypeVar("T")
 
 ENDED = (
     "The handler used tx or record after its call had ended. "
@@ -66,7 +64,7 @@ class Gate:
             )
             self.failure = self.failure or InboxError("NOT_COMMITTED", message)
 
-    def track(self, coroutine: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
+    def track[T](self, coroutine: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
         """A coroutine that nobody awaits never runs, so its event would be marked without the work."""
 
         async def tracked() -> T:

@@ -4,9 +4,8 @@ import re
 from collections.abc import Awaitable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any, Generic, Protocol, TypeVar, overload
+from typing import Any, Protocol, overload
 
-from .._deliveries.handler import Tx
 from .adapters import lender_of
 from .loan import Lender
 
@@ -35,23 +34,23 @@ class BaseInbox:
             self.lender.close_idle()
 
 
-class Inbox(BaseInbox, Generic[Tx]):
+class Inbox[Tx](BaseInbox):
     """The inbox that `create_inbox` returns for a `Client`. `Tx` is the type of a handler's `tx`."""
 
 
-class AsyncInbox(BaseInbox, Generic[Tx]):
+class AsyncInbox[Tx](BaseInbox):
     """The inbox that `create_inbox` returns for an `AsyncClient`."""
 
 
-class AsyncpgPool(Protocol[Tx]):
+class AsyncpgPool[Tx](Protocol):
     def acquire(self) -> Awaitable[Tx]: ...
 
 
-class AsyncPsycopgPool(Protocol[Tx]):
+class AsyncPsycopgPool[Tx](Protocol):
     async def getconn(self) -> Tx: ...
 
 
-class PsycopgPool(Protocol[Tx]):
+class PsycopgPool[Tx](Protocol):
     def getconn(self) -> Tx: ...
 
 
@@ -63,27 +62,23 @@ class Session(Protocol):
     def flush(self) -> None: ...
 
 
-AnyAsyncSession = TypeVar("AnyAsyncSession", bound=AsyncSession)
-AnySession = TypeVar("AnySession", bound=Session)
-
-
-class SessionFactory(Protocol[Tx]):
+class SessionFactory[Tx](Protocol):
     def __call__(self) -> Tx: ...
     def configure(self) -> None: ...
 
 
 @overload
-def create_inbox(  # type: ignore[overload-overlap]
+def create_inbox[Tx](  # type: ignore[overload-overlap]
     pool: AsyncpgPool[Tx] | AsyncPsycopgPool[Tx], *, name: str, replaces: Sequence[str] = ()
 ) -> AsyncInbox[Tx]: ...
 @overload
-def create_inbox(pool: PsycopgPool[Tx], *, name: str, replaces: Sequence[str] = ()) -> Inbox[Tx]: ...
+def create_inbox[Tx](pool: PsycopgPool[Tx], *, name: str, replaces: Sequence[str] = ()) -> Inbox[Tx]: ...
 @overload
-def create_inbox(
-    pool: SessionFactory[AnyAsyncSession], *, name: str, replaces: Sequence[str] = ()
-) -> AsyncInbox[AnyAsyncSession]: ...
+def create_inbox[Tx: AsyncSession](
+    pool: SessionFactory[Tx], *, name: str, replaces: Sequence[str] = ()
+) -> AsyncInbox[Tx]: ...
 @overload
-def create_inbox(pool: SessionFactory[AnySession], *, name: str, replaces: Sequence[str] = ()) -> Inbox[AnySession]: ...
+def create_inbox[Tx: Session](pool: SessionFactory[Tx], *, name: str, replaces: Sequence[str] = ()) -> Inbox[Tx]: ...
 def create_inbox(pool: object, *, name: str, replaces: Sequence[str] = ()) -> Inbox[Any] | AsyncInbox[Any]:
     """Creates the option `inbox`, which makes a consumer idempotent.
 

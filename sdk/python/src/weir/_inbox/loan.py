@@ -13,7 +13,7 @@ from .guard import Gate, InboxConnection
 from .permits import permits_of
 from .statements import Statement
 
-Command = Literal["commit", "rollback"]
+type Command = Literal["commit", "rollback"]
 
 # In seconds. It is for each step of closing a connection.
 CLOSE_TIMEOUT = 1
@@ -44,7 +44,7 @@ class Driver(ABC):
 class Lender:
     """Lends all but one of a pool's connections. Handlers that also query the pool would otherwise wait for ever."""
 
-    def __init__(self, kind: "type[Loan]", source: object, *, pool: object, size: int) -> None:
+    def __init__(self, kind: type[Loan], source: object, *, pool: object, size: int) -> None:
         """`source` is what a loan takes its connection from. A `size` of 0 means that the pool has no limit."""
         self.kind, self.source = kind, source
         self.permits = permits_of(pool, max(size - 1, 1) if size else sys.maxsize)

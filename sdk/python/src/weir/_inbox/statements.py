@@ -13,7 +13,7 @@ from .._event import Event
 from .._new_event import NewEvent, to_message, with_derived_key, with_id_and_time
 from ..gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 
-Statement = tuple[str, tuple[str | None, ...]]
+type Statement = tuple[str, tuple[str | None, ...]]
 """SQL, and the values of its placeholders. Those are $1, $2 and so on, each once and in that order."""
 
 # The longest wait for another transaction that has marked the same event.

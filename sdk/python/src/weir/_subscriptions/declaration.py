@@ -11,7 +11,7 @@ from protobuf.wkt import Duration, Timestamp
 
 from ..gen.weir.v1.subscription_pb import CreateSubscriptionRequest, Pull, RetryPolicy, Subscription
 
-Seconds = float | timedelta
+type Seconds = float | timedelta
 DURATIONS = {"delay", "late_after", "expect_every", "max_age", "lease"}
 
 

@@ -22,7 +22,7 @@ MIN_CONFLICT_RETRIES = 3
 IMMUTABLE = ("ordered", "pull.coalesce")
 
 # The subscription, and warnings about it.
-Outcome = tuple[Subscription | None, list[str]]
+type Outcome = tuple[Subscription | None, list[str]]
 
 
 async def ensure(

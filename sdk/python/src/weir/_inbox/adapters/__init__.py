@@ -15,7 +15,7 @@ from ..statements import Statement, for_dbapi
 from . import asyncpg, django, psycopg, sqlalchemy
 from .django import on_silent_rollback as on_silent_rollback
 
-Row = Mapping[str, Any] | Sequence[Any]
+type Row = Mapping[str, Any] | Sequence[Any]
 
 WRONG_TX = (
     "{} cannot use this {}. Pass the connection or session of your transaction, not a pool, engine or cursor. "

@@ -1,4 +1,4 @@
-"""The adapter for asyncpg. It is tested with 0.30 and 0.32."""
+"""The adapter for asyncpg. It is tested with 0.32."""
 
 import asyncio
 import sys

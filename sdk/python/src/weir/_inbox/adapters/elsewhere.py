@@ -11,7 +11,7 @@ from ..._libraries import is_a
 from ..statements import Statement, for_dbapi
 from . import asyncpg, sqlalchemy
 
-Query = Callable[[Statement], Any]
+type Query = Callable[[Statement], Any]
 """Runs a statement on another connection, and returns its value. It may be a coroutine function."""
 
 

@@ -1,4 +1,4 @@
-"""The adapter for psycopg. It is tested with 3.2 and 3.3, and as the driver of an ORM also with psycopg2 2.9."""
+"""The adapter for psycopg. It is tested with 3.3, and as the driver of an ORM also with psycopg2 2.9."""
 
 import asyncio
 import os

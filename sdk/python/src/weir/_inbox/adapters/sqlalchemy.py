@@ -165,8 +165,6 @@ def lender_of(factory: Any) -> Lender | None:  # noqa: ANN401
                 "The inbox opens a session for each call of the handler."
             )
         return None
-    if "close_resets_only" not in inspect.signature(sys.modules["sqlalchemy.orm"].Session).parameters:
-        raise TypeError("create_inbox needs SQLAlchemy 2.0.22 or newer.")
     bind = factory.kw.get("bind")
     engine: Any = getattr(bind, "sync_engine", bind)
     if is_a(bind, ASYNCIO, "AsyncConnection") or not is_a(engine, "sqlalchemy", "Engine"):

@@ -49,5 +49,5 @@ class UncommittedWrites:
         """Returns None if the transaction has failed or ended, so that this error does not hide the handler's own."""
         try:
             return self.query((COUNT_WRITES, ()))
-        except (sys.modules["sqlalchemy"].exc.SQLAlchemyError, InboxError):
+        except sys.modules["sqlalchemy"].exc.SQLAlchemyError, InboxError:
             return None
