@@ -4,6 +4,7 @@ import asyncio
 import inspect
 import math
 import threading
+from annotationlib import Format
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -206,7 +207,8 @@ def checked(name: str, function: Any, *arguments: str, is_async: bool) -> Callab
         )
     try:
         # A decorator may supply some arguments of the function that it wraps.
-        inspect.signature(function, follow_wrapped=False).bind(*arguments)
+        # Annotations stay unevaluated, because they may name types that only a type checker imports.
+        inspect.signature(function, follow_wrapped=False, annotation_format=Format.STRING).bind(*arguments)
     except ValueError:
         pass  # Some built-in functions have no signature.
     except TypeError:
