@@ -12,6 +12,7 @@ from typing import Any, ClassVar
 
 from .._event import Event
 from .._new_event import NewEvent
+from .._pickling import PicklableError
 
 type Handler[AnyDelivery] = Callable[[Event, AnyDelivery], object]
 type Handlers[AnyDelivery] = Handler[AnyDelivery] | Mapping[str, Handler[AnyDelivery]]
@@ -118,11 +119,11 @@ class AsyncInboxDelivery[Tx](AsyncDelivery):
         return self._record(event)
 
 
-class RejectDelivery(Exception):  # noqa: N818
+class RejectDelivery(PicklableError):  # noqa: N818
     """Raised by a handler to fail its delivery as REJECTED, without a retry."""
 
 
-class RetryDelivery(Exception):  # noqa: N818
+class RetryDelivery(PicklableError):  # noqa: N818
     """Raised by a handler to retry after `delay` seconds instead of the scheduled delay. It uses an attempt."""
 
     def __init__(self, message: str, *, delay: float | None = None) -> None:
@@ -132,7 +133,7 @@ class RetryDelivery(Exception):  # noqa: N818
         self.delay = delay
 
 
-class PostponeDelivery(Exception):  # noqa: N818
+class PostponeDelivery(PicklableError):  # noqa: N818
     """Raised by a handler to get the event again at `until`, or after `delay` seconds, within 90 days.
 
     A postponement uses no attempt, is not logged, and does not count as a failure. Weir waits for at least a second. In

@@ -3,6 +3,7 @@
 from typing import Literal
 
 from .._deliveries.handler import RejectDelivery
+from .._pickling import PicklableError
 
 type Reason = Literal[
     "CONNECTION_TIMEOUT",
@@ -26,7 +27,7 @@ CANNOT_BE_MARKED = ("22008", "22021", "22P05", NAME_IN_USE)
 NO_TRANSACTION = "The outbox needs a transaction, but none is open, so the event would commit on its own. %s"
 
 
-class InboxError(Exception):
+class InboxError(PicklableError):
     """The inbox could not begin or commit a handler's transaction, or the handler used a transaction that had ended."""
 
     def __init__(self, reason: Reason, message: str) -> None:
