@@ -20,6 +20,7 @@ from protobuf import Oneof
 from protobuf.wkt import Timestamp
 
 from ._causes import Cause, cause_extensions
+from ._model_mismatches import find_harmful_mismatch
 from ._orm_rows import load_rows
 from .gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 
@@ -63,7 +64,6 @@ DERIVED_KEY = re.compile("weir-[0-9a-f]{32}")
 ENCODER = json.JSONEncoder(ensure_ascii=False)
 PLAIN_TYPES = {dict, list, tuple, str, int, float, bool, type(None), date, datetime, UUID}
 KEYS = list(NewEvent.__annotations__)
-SCALAR_NAMES = {"str", "int", "float", "bool", "Decimal", "UUID", "date", "datetime"}
 RFC_3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
 
 
@@ -250,17 +250,17 @@ def dump_model(path: str, model: Any) -> object:  # noqa: ANN401
     try:
         return dump(mode="json", by_alias=True, warnings="error")
     except (TypeError, ValueError) as error:
-        unexpected = set(re.findall(r"(?:input_type=|but got `)(\w+)", str(error)))
+        warnings = str(error)
     # pydantic's error for NaT names neither the value nor its field.
     refuse_nat(path, dump(by_alias=True, warnings=False))
     dumped = dump(mode="json", by_alias=True, warnings=False)
-    # A value that lacks its field's type is dumped whole. That is harmless for 0 as a Decimal, but not for a row.
-    if unexpected and unexpected <= SCALAR_NAMES:
+    mismatch = find_harmful_mismatch(model, warnings, dump(by_alias=False, warnings=False))
+    if mismatch is None:
         return dumped
     # pydantic's error quotes the value, which may be a secret.
     raise TypeError(
-        f"{path} does not fit the types of its model {type(model).__name__}, so it could send more than the model's "
-        "fields. Create it with model_validate, and assign only values of a field's type."
+        f"{path} does not fit the types of its model {type(model).__name__}: {mismatch}. It could send more than the "
+        "model's fields. Create it with model_validate, and assign only values of a field's type."
     )
 
 
