@@ -22,7 +22,7 @@ def exporter(monkeypatch: pytest.MonkeyPatch) -> Iterator[InMemorySpanExporter]:
     provider.add_span_processor(SimpleSpanProcessor(exporter))
     # set_tracer_provider cannot be undone, and the other tests run without a provider.
     monkeypatch.setattr(trace, "_TRACER_PROVIDER", provider)
-    instrumentor = HTTPX2ClientInstrumentor()  # type: ignore[no-untyped-call]
+    instrumentor = HTTPX2ClientInstrumentor()
     instrumentor.instrument()
     yield exporter
     instrumentor.uninstrument()

@@ -10,13 +10,15 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from conftest import LIMIT, Proxy, respond, stored
+from conftest import LIMIT, Answer, Proxy, respond, stored
 from connectrpc.code import Code
 from opentelemetry import trace
 from test_publish import BATCH
 
 import weir
 from weir._pools import proxy_of
+from weir.gen.weir.v1.search_connect import SearchServiceClientSync
+from weir.gen.weir.v1.search_pb import SearchEventsRequest, SearchEventsResponse
 
 EVENT: weir.NewEvent = {"source": "/a", "type": "t"}
 type Publish = Callable[[str, float], weir.Receipt]
@@ -229,3 +231,19 @@ def test_no_proxy_takes_domains_and_networks(monkeypatch: pytest.MonkeyPatch) ->
         assert proxy_of(f"https://{host}") is None
     for host in ("xa.test", "192.0.2.200"):
         assert proxy_of(f"https://{host}") == "http://proxy.test:3128"
+
+
+def test_a_response_of_many_megabytes_is_read(proxy: Proxy) -> None:
+    page = SearchEventsResponse(next_page_token="a" * 10_000_000)
+    answer = Answer(200, page.to_binary(), {"content-type": "application/proto"})
+    proxy.faults["SearchEvents"] = [lambda _body, _forward: answer]
+    received = proxy.client.service(SearchServiceClientSync).search_events(SearchEventsRequest())
+    assert len(received.next_page_token) == 10_000_000
+
+
+def test_a_stream_that_weir_refuses_has_its_reason() -> None:
+    stranger = weir.Client(os.environ["WEIR_URL"], "wrong", timeout=LIMIT)
+    with pytest.raises(weir.WeirError) as raised:
+        next(stranger.search(with_data=True))
+    assert raised.value.code == Code.UNAUTHENTICATED
+    assert raised.value.reason is not None

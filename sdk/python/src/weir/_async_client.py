@@ -11,7 +11,7 @@ from connectrpc.errors import ConnectError
 from ._base_client import BaseClient, export_request, search_request
 from ._deliveries.consume import BatchOptions, ConsumeOptions, Consumer
 from ._deliveries.handler import AsyncDelivery, AsyncInboxDelivery, Handlers
-from ._errors import WeirError, decoded_errors, raise_if_cancelled
+from ._errors import WeirError, decoded_errors
 from ._event import Event, to_event
 from ._inbox.inbox import AsyncInbox
 from ._new_event import NewEvent
@@ -76,7 +76,6 @@ class AsyncClient(BaseClient):
                     for event in batch.events:
                         yield to_event(event)
             except ConnectError as error:
-                raise_if_cancelled(error)
                 raise WeirError.of(error) from error.__cause__
             return
         search, request = self.service(SearchServiceClient), search_request(filter, order_by)

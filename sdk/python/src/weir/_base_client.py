@@ -52,7 +52,8 @@ class BaseClient:
         return client_class(
             self._url,
             timeout_ms=self._timeout_ms if timeout is None else to_timeout_ms(timeout),
-            send_compression=None,
+            # A pull or a page can exceed Connect's default limit of 4 MB. Weir bounds its own responses.
+            read_max_bytes=None,
             interceptors=[self._interceptor, UnaryChecks(self._log)],
             http_client=http_class(self._transport),
         )

@@ -1,6 +1,5 @@
 """Decodes failed calls, and decides which are worth a retry. The rules are those of sdk/rpc/retry.ts."""
 
-import asyncio
 import random
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -82,7 +81,6 @@ def decoded_errors() -> Iterator[None]:
         try:
             yield
         except ConnectError as error:
-            raise_if_cancelled(error)
             decoded = WeirError.of(error)
             if decoded.reason is None and response.http_status is not None:
                 advice = "Check the URL and any proxy in front of Weir."
@@ -92,12 +90,6 @@ def decoded_errors() -> Iterator[None]:
             if decoded.retry_after is None:
                 decoded.retry_after = parse_retry_after(response.headers.get("retry-after", ""))
             raise decoded from error.__cause__
-
-
-def raise_if_cancelled(error: ConnectError) -> None:
-    """Connect turns a task's cancellation into an error of the call, which would be retried."""
-    if isinstance(error.__cause__, asyncio.CancelledError):
-        raise error.__cause__ from None
 
 
 def parse_retry_after(header: str) -> float | None:
