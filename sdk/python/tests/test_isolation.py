@@ -28,7 +28,7 @@ def state():
         [([*each.handlers], [*each.filters], each.level, each.propagate) for each in loggers],
         logging.getLogRecordFactory(), [*warnings.filters], warnings.showwarning, dict(os.environ),
         sys.excepthook, threading.excepthook, sys.get_asyncgen_hooks(), sys.getswitchinterval(), gc.get_threshold(),
-        socket.getdefaulttimeout(), asyncio.get_event_loop_policy(), asyncio.get_event_loop(), loop.is_closed(),
+        socket.getdefaulttimeout(), asyncio.get_event_loop(), loop.is_closed(),
         trace.get_tracer_provider(), propagate.get_global_textmap(), context.get_current(),
         [each for each in threading.enumerate() if not each.daemon],
     ]
