@@ -1,6 +1,7 @@
 """The errors of the real database libraries, as a consumer logs them, puts them on a span and reports them."""
 
 import asyncio
+import linecache
 import re
 import traceback
 from collections.abc import Callable
@@ -91,6 +92,8 @@ def values_in(text: str) -> list[str]:
 
 
 def formatted(error: BaseException) -> str:
+    # Otherwise, the source lines of asyncpg's Cython frames depend on what has been formatted before.
+    linecache.clearcache()
     return "".join(traceback.format_exception(error))
 
 
