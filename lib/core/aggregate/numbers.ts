@@ -22,6 +22,14 @@ export function placesOf(number: number, from: number): number {
   return -1;
 }
 
+/** The powers of ten so far, by exponent. The limits on a number's length and exponent keep them below 2 MiB. */
+const BIG_POWERS = new Map<number, bigint>();
+
+/** After one number with a thousand decimal places, every later addition to that sum needs such a power, which is slow to compute. */
+function powerOfTen(exponent: number): bigint {
+  return BIG_POWERS.getOrInsertComputed(exponent, () => 10n ** BigInt(exponent));
+}
+
 /** The totals of one or more scaled integers. Each is below {@link MAX_UNITS}, whatever its sign. */
 export type Subtotal = Readonly<Record<"count" | "sum" | "min" | "max", number>>;
 
@@ -113,10 +121,10 @@ export class Numbers {
 
   #addBig(units: bigint, places: number): void {
     if (places > this.#bigPlaces) {
-      this.#bigUnits *= 10n ** BigInt(places - this.#bigPlaces);
+      this.#bigUnits *= powerOfTen(places - this.#bigPlaces);
       this.#bigPlaces = places;
     }
-    this.#bigUnits += places === this.#bigPlaces ? units : units * 10n ** BigInt(this.#bigPlaces - places);
+    this.#bigUnits += places === this.#bigPlaces ? units : units * powerOfTen(this.#bigPlaces - places);
   }
 
   #widen(number: Decimal): void {
