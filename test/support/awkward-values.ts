@@ -133,6 +133,7 @@ const LONG_ATTRIBUTES: readonly Attributes[] = [
   { id: "😀".repeat(128), source: `/${"%41".repeat(341)}`, type: "t".repeat(256), subject: "é".repeat(512) },
   ...around([255]).map((path) => ({ source: `/${path}` })),
   ...[...around([256]), ...around([128], "😀")].map((text) => ({ subject: text, extensions: { n: text } })),
+  { extensions: { constructor: "c", 0: "zero" } },
   { extensions: { n: "", tags: ", ,a,,a", severitynumber: "1e400" } },
   { extensions: { ["n".repeat(40)]: "😀".repeat(1_024), tags: "t,".repeat(2_048) } },
   { extensions: Object.fromEntries(Array.from({ length: 64 }, (_, at) => [`e${at + 10}`, "1e999"])) },

@@ -46,7 +46,8 @@ export async function startReceiver(
 ): Promise<Receiver> {
   const requests: Received[] = [];
   const open = { now: 0, max: 0 };
-  const server = createServer((request, response) => {
+  // In the binary format, an event's attributes can exceed the default limit on headers.
+  const server = createServer({ maxHeaderSize: 1_048_576 }, (request, response) => {
     open.max = Math.max(open.max, (open.now += 1));
     response.once("close", () => (open.now -= 1));
     void buffer(request)

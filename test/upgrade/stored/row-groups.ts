@@ -10,6 +10,7 @@ import { eventually, type Kind } from "./kind.ts";
 /** Enough that every release builds a row group. */
 const COUNT = 2_200;
 const BATCH_SIZE = 200;
+const DAY_MS = 86_400_000;
 const OWN = 'source = "/grouped"';
 
 const order = (at: number) => ({
@@ -33,6 +34,9 @@ export const rowGroups: Kind = {
   name: "row groups, in searches and sums",
   since: "0.1.0",
   async write({ api: old, installation }) {
+    // On a day of its own, because 0.13.0 never finishes an erasure in a group that has this number.
+    const huge = { datacontenttype: "application/json", data: '{"amount":1e400}' };
+    await store(old, "huge", "huge", { ...huge, time: new Date(Date.now() - 9 * DAY_MS) });
     // Older than the other kinds' events, which stay on the first page of a search.
     const start = Date.now() - 600_000;
     for (let from = 0; from < COUNT; from += BATCH_SIZE) {
@@ -54,6 +58,8 @@ export const rowGroups: Kind = {
         sql(installation, "select from events.row_group where payload_ends is null"),
       ).toEqual([]);
       expect(await sumsOf(api)).toEqual(expected);
+      const { groups } = await api.stats({ filter: 'source = "/huge"', by: ["type"], sum: "data.amount" });
+      expect(groups.map(({ sum }) => sum)).toEqual([String(10n ** 400n)]);
       expect(await idsOf(api, 'subject = "*-17-of-*"')).toEqual(["grouped-17"]);
     };
   },

@@ -32,20 +32,20 @@ const CASES = Number(process.env["WEIR_FUZZ_CASES"] ?? 250);
 /** Only ends a reader that would never return. */
 const CASE_LIMIT_MS = 5_000;
 
+const LONG_RUN = { timeout: 3_600_000 };
+
 const CALL = new Script("check()");
 
 /** Runs a check for each case. A test's own time limit could not interrupt an endless loop, but a script's can. */
-function fuzz(name: string, check: (random: Random) => void): void {
-  test(name, { timeout: 3_600_000 }, () => {
-    const random = createRandom(SEED);
-    const context = createContext({ check: () => check(random) });
-    for (let index = 0; index < CASES; index += 1)
-      try {
-        CALL.runInContext(context, { timeout: CASE_LIMIT_MS });
-      } catch (error) {
-        throw new Error(`Case ${index} of seed ${SEED} failed.`, { cause: error });
-      }
-  });
+function fuzz(check: (random: Random) => void): void {
+  const random = createRandom(SEED);
+  const context = createContext({ check: () => check(random) });
+  for (let index = 0; index < CASES; index += 1)
+    try {
+      CALL.runInContext(context, { timeout: CASE_LIMIT_MS });
+    } catch (error) {
+      throw new Error(`Case ${index} of seed ${SEED} failed.`, { cause: error });
+    }
 }
 
 /** Mostly a few events, and sometimes as many as the limits of one-byte codes and of a group. */
@@ -116,18 +116,24 @@ function readAll(bytes: Buffer, events: number): string[] {
   return Array.from({ length: events }, (_, row) => textOf(cellAt(row)));
 }
 
-fuzz("a payload column returns its values exactly, also after an erasure has removed some rows", (random) => {
-  const values = randomValues(random);
-  const expected = values.map((value) => value?.text ?? "undefined");
-  const { bytes } = encodeCells(cellsOf(values), values.length);
-  expect(readAll(bytes, values.length)).toEqual(expected);
+test(
+  "a payload column returns its values exactly, also after an erasure has removed some rows",
+  LONG_RUN,
+  () => {
+    fuzz((random) => {
+      const values = randomValues(random);
+      const expected = values.map((value) => value?.text ?? "undefined");
+      const { bytes } = encodeCells(cellsOf(values), values.length);
+      expect(readAll(bytes, values.length)).toEqual(expected);
 
-  const kept = [...values.keys()].filter(() => random.chance(0.8));
-  const newRows = new Int32Array(values.length).fill(-1);
-  for (const [index, row] of kept.entries()) newRows[row] = index;
-  const picked = encodeCells(pickCells(bytes, newRows), kept.length);
-  expect(readAll(picked.bytes, kept.length)).toEqual(kept.map((row) => expected[row]));
-});
+      const kept = [...values.keys()].filter(() => random.chance(0.8));
+      const newRows = new Int32Array(values.length).fill(-1);
+      for (const [index, row] of kept.entries()) newRows[row] = index;
+      const picked = encodeCells(pickCells(bytes, newRows), kept.length);
+      expect(readAll(picked.bytes, kept.length)).toEqual(kept.map((row) => expected[row]));
+    });
+  },
+);
 
 function randomTexts(random: Random): readonly (string | null)[] {
   const short = TEXTS.filter((text) => text.length <= 256);
@@ -135,20 +141,22 @@ function randomTexts(random: Random): readonly (string | null)[] {
   return Array.from({ length: eventCount(random) }, () => (random.chance(share) ? random.pick(short) : null));
 }
 
-fuzz("each reader of a row group's attribute returns its values", (random) => {
-  const texts = randomTexts(random);
-  const events = texts.length;
-  const bytes = encodeColumn(createColumn(texts)!);
-  const { codes, values } = decodeColumn(bytes, events);
-  expect(Array.from(codes, (code) => values[code - 1] ?? null)).toEqual(texts);
+test("each reader of a row group's attribute returns its values", LONG_RUN, () => {
+  fuzz((random) => {
+    const texts = randomTexts(random);
+    const events = texts.length;
+    const bytes = encodeColumn(createColumn(texts)!);
+    const { codes, values } = decodeColumn(bytes, events);
+    expect(Array.from(codes, (code) => values[code - 1] ?? null)).toEqual(texts);
 
-  const dictionary = new Dictionary();
-  const shared = dictionary.add(bytes.subarray(2 * events));
-  expect(Array.from(codes, (code) => (code === 0 ? null : dictionary.get(shared[code]!)))).toEqual(texts);
+    const dictionary = new Dictionary();
+    const shared = dictionary.add(bytes.subarray(2 * events));
+    expect(Array.from(codes, (code) => (code === 0 ? null : dictionary.get(shared[code]!)))).toEqual(texts);
 
-  const part = random.pick(["", "x", "0", "😀", "\ufeff"]);
-  const rows = [...texts.keys()].filter((row) => texts[row]?.includes(part));
-  expect(findRows(bytes, events, part, () => true)).toEqual(rows);
+    const part = random.pick(["", "x", "0", "😀", "\ufeff"]);
+    const rows = [...texts.keys()].filter((row) => texts[row]?.includes(part));
+    expect(findRows(bytes, events, part, () => true)).toEqual(rows);
+  });
 });
 
 /** A copy with one byte changed, and perhaps without its end. */
@@ -159,23 +167,29 @@ function damaged(bytes: Buffer, random: Random): Buffer {
   return copy;
 }
 
-fuzz("no reader hangs on a damaged column", (random) => {
-  const values = randomValues(random);
-  const payloads = damaged(encodeCells(cellsOf(values), values.length).bytes, random);
-  const texts = randomTexts(random);
-  const attribute = damaged(encodeColumn(createColumn(texts)!), random);
-  const readers = [
-    () => new PayloadColumn(payloads, values.length),
-    () => pickCells(payloads, Int32Array.from(values.keys())),
-    () => decodeColumn(attribute, texts.length),
-    () => findRows(attribute, texts.length, "x", () => true),
-    () => new Dictionary().add(attribute.subarray(2 * texts.length)),
-  ];
-  for (const read of readers)
-    try {
-      read();
-    } catch (error) {
-      // An error fails one request, whereas a hang stops the whole process.
-      expect(error).toBeInstanceOf(Error);
-    }
+/** An error fails one request, whereas a hang would stop the whole process. */
+function outcomeOf(read: () => unknown): "returned" | "threw" {
+  try {
+    read();
+    return "returned";
+  } catch {
+    return "threw";
+  }
+}
+
+test("no reader hangs on a damaged column", LONG_RUN, () => {
+  fuzz((random) => {
+    const values = randomValues(random);
+    const payloads = damaged(encodeCells(cellsOf(values), values.length).bytes, random);
+    const texts = randomTexts(random);
+    const attribute = damaged(encodeColumn(createColumn(texts)!), random);
+    const readers = [
+      () => new PayloadColumn(payloads, values.length),
+      () => pickCells(payloads, Int32Array.from(values.keys())),
+      () => decodeColumn(attribute, texts.length),
+      () => findRows(attribute, texts.length, "x", () => true),
+      () => new Dictionary().add(attribute.subarray(2 * texts.length)),
+    ];
+    for (const read of readers) expect(outcomeOf(read)).toBeOneOf(["returned", "threw"]);
+  });
 });

@@ -1,0 +1,16 @@
+import { createOpenSearchStore } from "#event-store/opensearch/index.ts";
+
+import { testAwkwardValues } from "../awkward-values.suite.ts";
+import { useOpenSearch } from "./fixture.ts";
+
+const suite = useOpenSearch();
+
+testAwkwardValues({
+  get db() {
+    return suite.db;
+  },
+  get store() {
+    return createOpenSearchStore(suite.cluster, suite.db);
+  },
+  optimize: async () => {},
+});
