@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { createServer, type RequestListener } from "node:http";
+import { createServer, type RequestListener, type ServerResponse } from "node:http";
 import { type AddressInfo } from "node:net";
 import { exportJWK, generateKeyPair, type JWK, SignJWT } from "jose";
 import { afterEach, describe, expect, it, vi } from "vitest";
@@ -89,7 +89,7 @@ function createClock(url: string): {
     algorithm: "ES256",
     keys,
     issuer: undefined,
-    audience: undefined,
+    audiences: undefined,
     scopeClaims: DEFAULT_SCOPE_CLAIMS,
     leewayMs: 30_000,
     now: () => now,
@@ -156,17 +156,56 @@ describe("an issuer's key set", () => {
     expect(await authorize(second)).toBe("alice");
   });
 
-  it("drops a revoked key when it is refreshed after ten minutes", async () => {
+  it("drops a revoked key when it is refreshed after nine minutes", async () => {
     const [first, second, issuer] = [await createSigner("a"), await createSigner("b"), await createIssuer()];
     issuer.keys = [first.jwk];
     const { authorize, pass } = createClock(issuer.url);
     expect(await authorize(first)).toBe("alice");
     issuer.keys = [second.jwk];
-    pass(10 * MINUTE + 1);
+    pass(9 * MINUTE + 1);
     // The refresh does not delay the call that triggers it.
     expect(await authorize(first)).toBe("alice");
     await expect.poll(() => authorize(first)).toBe("TOKEN_INVALID");
     expect(await authorize(second)).toBe("alice");
+  });
+
+  it.each([10 * MINUTE + 1, 23 * HOUR])(
+    "rejects a revoked key in the first call after %i ms without one",
+    async (ms) => {
+      const [first, second, issuer] = [
+        await createSigner("a"),
+        await createSigner("b"),
+        await createIssuer(),
+      ];
+      issuer.keys = [first.jwk];
+      const { authorize, pass } = createClock(issuer.url);
+      expect(await authorize(first)).toBe("alice");
+      // An outage that has long ended is no reason to trust the cached keys.
+      issuer.respond = (_, response) => response.writeHead(503).end();
+      pass(11 * MINUTE);
+      expect(await authorize(first)).toBe("alice");
+      issuer.respond = undefined;
+      issuer.keys = [second.jwk];
+      pass(ms);
+      expect(await authorize(first)).toBe("TOKEN_INVALID");
+    },
+  );
+
+  it("delays no further call once a fetch has failed, even if the next fetch hangs", async () => {
+    const [signer, issuer] = [await createSigner("a"), await createIssuer()];
+    issuer.keys = [signer.jwk];
+    const { authorize, pass, lines } = createClock(issuer.url);
+    expect(await authorize(signer)).toBe("alice");
+    issuer.respond = (_, response) => response.writeHead(503).end();
+    pass(HOUR);
+    expect(await authorize(signer)).toBe("alice");
+    const held = Promise.withResolvers<ServerResponse>();
+    issuer.respond = (_, response) => held.resolve(response);
+    pass(MINUTE);
+    expect(await authorize(signer)).toBe("alice");
+    // If the call had waited for the fetch to time out, this answer would come too late.
+    (await held.promise).end(JSON.stringify({ keys: issuer.keys }));
+    await expect.poll(() => lines.at(-1)![1]).toBe("The issuer's keys are available again");
   });
 
   it("stays in use for a day while the issuer is unavailable, and no longer", async () => {

@@ -12,7 +12,9 @@ export class KeysUnavailableError extends Error {
 }
 
 /** Keys of this age are refreshed in the background and stay in use meanwhile. */
-const REFRESH_MS = 10 * 60_000;
+const REFRESH_MS = 9 * 60_000;
+/** If no fetch has ended for this long, as on a server that rarely sees a token, a call waits for the next fetch. */
+const MAX_UNCHECKED_MS = 10 * 60_000;
 /** Keys that could not be refreshed for this long are no longer trusted: one may have been revoked. */
 const MAX_AGE_MS = 24 * 60 * 60_000;
 /** The minimum time between fetches, whatever key ids the tokens name. */
@@ -123,7 +125,7 @@ function wantedKey(algorithm: string): { wanted: string; is: (key: KeyObject) =>
 }
 
 /**
- * The issuer's key set. It is fetched on first use, every ten minutes, and for an unknown key id, but at most every 30
+ * The issuer's key set. It is fetched on first use, after nine minutes, and for an unknown key id, but at most every 30
  * s. It is kept for up to a day while the issuer is unavailable. While there are no keys the probe fetches too, so an
  * unreachable issuer shows up before the first call.
  */
@@ -135,6 +137,8 @@ function createKeySet(
 ): Required<TokenKeys> {
   let keys: { readonly find: JWTVerifyGetKey; readonly loadedAt: number } | undefined;
   let fetchedAt = Number.NEGATIVE_INFINITY;
+  /** When the last fetch ended, whether or not it succeeded. */
+  let checkedAt = Number.NEGATIVE_INFINITY;
   let fetching: Promise<void> | undefined;
   /** The error of the last fetch, or undefined if it succeeded. */
   let lastError: unknown;
@@ -158,6 +162,7 @@ function createKeySet(
         lastError = error;
       })
       .finally(() => {
+        checkedAt = now();
         fetching = undefined;
       });
     return fetching;
@@ -170,7 +175,7 @@ function createKeySet(
   const mayFetch = (): boolean => now() - fetchedAt >= (keys === undefined ? FIRST_COOLDOWN_MS : COOLDOWN_MS);
 
   const find: JWTVerifyGetKey = async (header, token) => {
-    if (age() > MAX_AGE_MS) {
+    if (age() > MAX_AGE_MS || now() - checkedAt > MAX_UNCHECKED_MS) {
       if (mayFetch() || fetching !== undefined) await refresh();
     } else if (age() > REFRESH_MS && mayFetch()) void refresh();
     if (keys === undefined || age() > MAX_AGE_MS) {
