@@ -35,7 +35,7 @@ export function devSecret(dataFolder: string): string {
 }
 
 /** What a server expects of a token, and the secret to sign it with. */
-interface Signer extends Pick<Config["jwt"], "algorithm" | "issuer" | "audience" | "scopeClaims"> {
+interface Signer extends Pick<Config["jwt"], "algorithm" | "issuer" | "audiences" | "scopeClaims"> {
   readonly secret: string;
 }
 
@@ -50,7 +50,7 @@ function devSigner(secret: string): Signer {
     secret,
     algorithm: "HS256",
     issuer: DEV_ISSUER,
-    audience: undefined,
+    audiences: undefined,
     scopeClaims: DEFAULT_SCOPE_CLAIMS,
   };
 }
@@ -89,14 +89,14 @@ export function signDevToken(secret: string, claims: Claims): Promise<string> {
 
 /** Scopes are formatted as in RFC 8693. */
 function signToken(
-  { secret, algorithm, issuer, audience, scopeClaims }: Signer,
+  { secret, algorithm, issuer, audiences, scopeClaims }: Signer,
   claims: Claims,
 ): Promise<string> {
   const now = Math.floor(Date.now() / 1000);
   return new SignJWT({
     [scopeClaims.names[0]!]: claims.scopes.map((scope) => scopeClaims.prefix + scope).join(" "),
     ...(issuer !== undefined && { iss: issuer }),
-    ...(audience !== undefined && { aud: audience }),
+    ...(audiences !== undefined && { aud: audiences[0]! }),
   })
     .setProtectedHeader({ alg: algorithm, typ: "JWT" })
     .setSubject(claims.subject)

@@ -62,7 +62,7 @@ describe("loadConfig", () => {
       anyAudience: false,
       key: { kind: "secret", secret: SECRET },
       issuer: undefined,
-      audience: undefined,
+      audiences: undefined,
       scopeClaims: { names: ["scope", "scp"], prefix: "" },
       leewayMs: 30_000,
     });

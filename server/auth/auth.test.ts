@@ -32,7 +32,7 @@ function authorizeWith({
       algorithm,
       keys: createTokenKeys({ source, algorithm, log: {} as Logger }),
       issuer: undefined,
-      audience: undefined,
+      audiences: undefined,
       scopeClaims: DEFAULT_SCOPE_CLAIMS,
       leewayMs: 30_000,
       now: () => NOW,
@@ -108,8 +108,8 @@ describe("a valid token", () => {
     ["names the audience among others", { ...GOOD, aud: ["other", "weir"] }],
     ["names an issuer although none is required", { ...GOOD, iss: "someone" }],
   ])("is accepted if it %s", async (_, claims) => {
-    const audience = "aud" in claims ? "weir" : undefined;
-    const authorize = authorizeWith({ audience });
+    const audiences = "aud" in claims ? ["api://weir", "weir"] : undefined;
+    const authorize = authorizeWith({ audiences });
     expect(await authorize(`Bearer ${await sign(claims)}`, "events.write")).toMatchObject({
       principal: "alice",
     });
@@ -176,9 +176,9 @@ describe("an invalid token", () => {
     ["has a sub of 257 bytes", () => sign({ ...GOOD, sub: "é".repeat(128) + "x" }), "TOKEN_INVALID"],
     ["has another issuer", () => sign({ ...GOOD, iss: "other" }), "TOKEN_INVALID", { issuer: "weir" }],
     ["has no issuer", () => sign(GOOD), "TOKEN_INVALID", { issuer: "weir" }],
-    ["has another audience", () => sign({ ...GOOD, aud: "other" }), "TOKEN_INVALID", { audience: "weir" }],
+    ["has another audience", () => sign({ ...GOOD, aud: "other" }), "TOKEN_INVALID", { audiences: ["weir"] }],
     ["has an audience, and the server has none", () => sign({ ...GOOD, aud: "other" }), "TOKEN_INVALID"],
-    ["has no audience", () => sign(GOOD), "TOKEN_INVALID", { audience: "weir" }],
+    ["has no audience", () => sign(GOOD), "TOKEN_INVALID", { audiences: ["weir"] }],
   ])("that %s is rejected", async (_, token, reason, options) => {
     const authorization = authorizeWith(options)(`Bearer ${await token()}`, "events.write");
     expect(await rejectionOf(authorization)).toMatchObject({ code: "Unauthenticated", reason });

@@ -15,8 +15,8 @@ export interface JwtOptions {
   readonly keys: TokenKeys;
   /** The required `iss` claim. undefined skips the check. */
   readonly issuer: string | undefined;
-  /** The required `aud` claim. If undefined, a token must have none (RFC 7519 section 4.1.3), unless `anyAudience` is set. */
-  readonly audience: string | undefined;
+  /** The `aud` claim must name one of these. If undefined, a token must have none (RFC 7519 section 4.1.3), unless `anyAudience` is set. */
+  readonly audiences: readonly string[] | undefined;
   readonly anyAudience?: boolean;
   readonly scopeClaims: ScopeClaims;
   /** The allowed clock skew, in milliseconds. */
@@ -80,18 +80,18 @@ function bearerToken(header: string | null | undefined): string | Failure {
 }
 
 function createVerify(options: JwtOptions, now: () => number): (token: string) => Promise<Caller | Failure> {
-  const { algorithm, keys, issuer, audience, anyAudience, scopeClaims, leewayMs } = options;
+  const { algorithm, keys, issuer, audiences, anyAudience, scopeClaims, leewayMs } = options;
   const checks = {
     algorithms: [algorithm],
     requiredClaims: ["exp", "sub"],
     clockTolerance: leewayMs / 1000,
     ...(issuer !== undefined && { issuer }),
-    ...(audience !== undefined && { audience }),
+    ...(audiences !== undefined && { audience: [...audiences] }),
   };
   return async (token) => {
     try {
       const { payload } = await jwtVerify(token, keys.find, { ...checks, currentDate: new Date(now()) });
-      if (audience === undefined && anyAudience !== true && payload.aud !== undefined) {
+      if (audiences === undefined && anyAudience !== true && payload.aud !== undefined) {
         const message = "The token has the claim aud, and this server has no WEIR_JWT_AUDIENCE to match it.";
         return unauthenticated("TOKEN_INVALID", message, { claim: "aud" });
       }

@@ -35,6 +35,11 @@ test.each([
     { WEIR_JWT_SCOPE_CLAIMS: "roles" },
     { roles: ["events.read"], scp: "admin.write" },
   ],
+  [
+    "Entra ID, with either of two audiences",
+    { WEIR_JWT_AUDIENCE: "weir, api://weir" },
+    { aud: "api://weir", scp: "events.read" },
+  ],
   ["Okta", {}, { scp: ["openid", "events.read"] }],
   [
     "Cognito",

@@ -72,7 +72,7 @@ export async function startRpcServer(options: RpcServerOptions): Promise<RpcServ
         algorithm: "HS256",
         keys: createTokenKeys({ source: { kind: "secret", secret: SECRET }, algorithm: "HS256", log }),
         issuer: undefined,
-        audience: undefined,
+        audiences: undefined,
         scopeClaims: DEFAULT_SCOPE_CLAIMS,
         leewayMs: 30_000,
       }),

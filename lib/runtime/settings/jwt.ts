@@ -19,7 +19,8 @@ export interface JwtConfig {
   readonly key: JwtKeySource;
   /** The required `iss` claim. Not checked if undefined. */
   readonly issuer: string | undefined;
-  readonly audience: string | undefined;
+  /** A token's `aud` must name one of these. */
+  readonly audiences: readonly string[] | undefined;
   readonly anyAudience: boolean;
   readonly scopeClaims: ScopeClaims;
   readonly leewayMs: number;
@@ -81,13 +82,13 @@ export const JWT = defineGroup({
       description:
         "The required issuer (iss) of a token. Not checked if unset. If no key or WEIR_JWKS_URL is set, the keys are discovered from this URL.",
     },
-    audience: {
+    audiences: {
       name: "WEIR_JWT_AUDIENCE",
-      schema: text,
+      schema: listOf(text).refine((audiences) => audiences.length > 0, "must name at least one audience"),
       protects: true,
-      unit: "text",
+      unit: "list of audiences",
       description:
-        "The required audience (aud) of a token. An RS, ES or EdDSA algorithm needs this setting or WEIR_JWT_ANY_AUDIENCE. With a shared secret and neither setting, a token must have no audience.",
+        "The accepted audiences. A token's aud must name one of them. An RS, ES or EdDSA algorithm needs this setting or WEIR_JWT_ANY_AUDIENCE. With a shared secret and neither setting, a token must have no audience.",
     },
     anyAudience: {
       name: "WEIR_JWT_ANY_AUDIENCE",
@@ -124,15 +125,15 @@ export const JWT = defineGroup({
   },
   rules: [
     {
-      keys: ["algorithm", "audience", "anyAudience"],
-      check({ algorithm, audience, anyAudience }, report) {
-        if (audience !== undefined && anyAudience)
+      keys: ["algorithm", "audiences", "anyAudience"],
+      check({ algorithm, audiences, anyAudience }, report) {
+        if (audiences !== undefined && anyAudience)
           report(
             "WEIR_JWT_ANY_AUDIENCE",
             "must not be true together with WEIR_JWT_AUDIENCE: unset one of them",
           );
         // With a shared secret the tokens may be those of `weir token`, which have no audience.
-        if (audience === undefined && !anyAudience && !algorithm.startsWith("HS"))
+        if (audiences === undefined && !anyAudience && !algorithm.startsWith("HS"))
           report(
             "WEIR_JWT_AUDIENCE",
             "is not set, so tokens for the issuer's other APIs would work. Set it to the aud of Weir's tokens, or set WEIR_JWT_ANY_AUDIENCE=true if they have none.",
@@ -153,7 +154,7 @@ export const JWT = defineGroup({
     {
       algorithm,
       issuer,
-      audience,
+      audiences,
       anyAudience,
       scopeClaims: names,
       scopePrefix: prefix = "",
@@ -163,7 +164,9 @@ export const JWT = defineGroup({
     report,
   ): JwtConfig | undefined {
     const key = keySource(algorithm, keys, issuer, report);
-    return key && { algorithm, key, issuer, audience, anyAudience, scopeClaims: { names, prefix }, leewayMs };
+    return (
+      key && { algorithm, key, issuer, audiences, anyAudience, scopeClaims: { names, prefix }, leewayMs }
+    );
   },
 });
 
