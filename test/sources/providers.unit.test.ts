@@ -7,6 +7,7 @@ import { type ProviderName, PROVIDERS } from "#core/signatures/providers.ts";
 import { createVerifier } from "#core/signatures/verify.ts";
 import { createFinder, readRequest } from "#core/sources/event.ts";
 import { withQuery } from "#core/sources/kept.ts";
+import { isConflict } from "#core/store/conflict.ts";
 import { createRequestSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
 // The providers' libraries made or accepted these signatures. providers.release.test.ts runs the libraries themselves.
@@ -321,5 +322,53 @@ test.each<[ProviderName, Record<string, string>, string, string, string, string?
   expect(readRequest(source, parts, (data) => hash("sha256", data))).toMatchObject({
     event: { id: id === "sha256:" ? id + hash("sha256", body) : id, type, subject },
     missing: { id: false, type: false },
+  });
+});
+
+describe("a request that HubSpot sends again", () => {
+  function received(body: string, inbound = PROVIDERS.hubspot.inbound) {
+    const request = { header: () => undefined, body: Buffer.from(body) };
+    const parts = { ...request, find: createFinder(request), keptQuery: "" };
+    const { event } = readRequest({ id: "in", tenant: null, inbound }, parts, (data) => hash("sha256", data));
+    const position = { topic: "events", partition: 0, offset: 0n };
+    return {
+      event,
+      principal: "sources/in",
+      acceptTime: NOW,
+      traceParent: undefined,
+      traceState: undefined,
+      position,
+    };
+  }
+  const batch = (attempt: number, name = "Zoë"): string =>
+    `[{"eventId":1,"attemptNumber":${attempt},"name":"${name}"}, {"eventId":2, "attemptNumber": ${attempt}}]`;
+
+  test("has the id of its first attempt, which is the hash of that body, and is no conflict", () => {
+    const first = received(batch(0));
+    const tenth = received(batch(10));
+    expect([first.event.id, tenth.event.id]).toEqual(Array(2).fill(`sha256:${hash("sha256", batch(0))}`));
+    expect(String(tenth.event.data!.bytes)).toBe(batch(10));
+    expect(isConflict(first, tenth, false)).toBe(false);
+  });
+
+  test.each([
+    ["another value", batch(0), batch(1, "Zoe")],
+    ["a nested property of that name", '[{"p":{"attemptNumber":1}}]', '[{"p":{"attemptNumber":2}}]'],
+    ["a workflow's property of that name", '{"attemptNumber":1}', '{"attemptNumber":2}'],
+    [
+      "that name in a string",
+      String.raw`[{"p":"\"attemptNumber\":1"}]`,
+      String.raw`[{"p":"\"attemptNumber\":2"}]`,
+    ],
+  ])("differs from a request with %s", (_, one, other) => {
+    expect(received(one).event.id).not.toBe(received(other).event.id);
+  });
+
+  test("is not mistaken for another request that has the same chosen id", () => {
+    const inbound = { ...PROVIDERS.hubspot.inbound, id: ["body:0.eventId" as const] };
+    const first = received(batch(0), inbound);
+    const other = received(batch(0, "Ann"), inbound);
+    expect(other.event.id).toBe(first.event.id);
+    expect(isConflict(first, other, false)).toBe(true);
   });
 });

@@ -68,6 +68,11 @@ export interface InboundFormat {
   readonly keptQuery?: readonly string[] | "all";
   /** The provider sends one event with different bodies. Its events are recognised by `typePrefix`. */
   readonly bodyVaries?: true;
+  /**
+   * The member in which each element of the body counts the provider's attempts. The hash that replaces a missing id is that of
+   * the first attempt's body. Its events are recognised by `typePrefix`.
+   */
+  readonly attemptCounter?: string;
   /** Distinct events can have equal bodies, so a request without an id gets a new one instead of its body's hash. */
   readonly bodiesRepeat?: true;
   /** The User-Agent of a forwarded request, if handlers test for the provider's. */

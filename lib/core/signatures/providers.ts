@@ -258,7 +258,7 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       encoding: "base64",
       timestampHeader: "X-HubSpot-Request-Timestamp",
     },
-    inbound: { ...ARRAY_OF_EVENTS, typePrefix: "hubspot", waitSeconds: 5 },
+    inbound: { ...ARRAY_OF_EVENTS, typePrefix: "hubspot", attemptCounter: "attemptNumber", waitSeconds: 5 },
   },
   linear: {
     label: "Linear",

@@ -6,9 +6,10 @@ import { type CloudEvent } from "../event.ts";
 import { type InboundFormat, type Location } from "../signatures/formats.ts";
 import { type HeaderOf } from "../signatures/signed-text.ts";
 import { TENANT_EXTENSION } from "../tenants/tenant.ts";
+import { asFirstAttempt } from "./attempts.ts";
 import { readBody, type ValueAt } from "./body.ts";
 import { canonicalQuery, keptExtensionsOf, MAX_HEADER_BYTES, parameterOf } from "./kept.ts";
-import { eventSourceOf } from "./name.ts";
+import { eventSourceOf, HASH_PREFIX } from "./name.ts";
 
 /** A request whose signature is valid. */
 export interface InboundRequest {
@@ -66,7 +67,8 @@ export function readRequest(
   const { action, subject: subjectAt } = readsShopifyEvents ? forShopifyTopic(inbound, ownType) : inbound;
   const { typeSeparator, typePrefix = sourceId, defaultType = "unknown" } = inbound;
   const ownId = toId(find(inbound.id), sha256);
-  const id = ownId ?? newId?.() ?? hashId(request.body, idCoversQuery ? request.keptQuery : "", sha256);
+  const id =
+    ownId ?? newId?.() ?? hashId(request.body, inbound, idCoversQuery ? request.keptQuery : "", sha256);
   const subject = usable(find(subjectAt), subjectBytes);
   const dotted = typeSeparator === undefined ? ownType : ownType?.replaceAll(typeSeparator, ".");
   const type = extend(typePrefix, dotted);
@@ -158,16 +160,16 @@ function forShopifyTopic(inbound: InboundFormat, topic = ""): InboundFormat {
   return { ...inbound, action: "body:action", subject: [...inbound.subject, `body:query_variables.${id}`] };
 }
 
-function hashId(body: Uint8Array, query: string, sha256: Sha256): string {
-  const ofBody = sha256(body);
-  return `sha256:${query === "" ? ofBody : sha256(ofBody + canonicalQuery(query))}`;
+function hashId(body: Uint8Array, { attemptCounter }: InboundFormat, query: string, sha256: Sha256): string {
+  const ofBody = sha256(attemptCounter === undefined ? body : asFirstAttempt(body, attemptCounter));
+  return `${HASH_PREFIX}${query === "" ? ofBody : sha256(ofBody + canonicalQuery(query))}`;
 }
 
 function toId(own: string | undefined, sha256: Sha256): string | undefined {
   // U+FFFD replaces bytes that are not UTF-8, so different ids can turn into the same text with it.
   if (own === undefined || own.includes("\ufffd")) return undefined;
   // JSON keeps unpaired surrogates apart, and UTF-8 would not.
-  return usable(own, idBytes) ?? `sha256:${sha256(JSON.stringify(own))}`;
+  return usable(own, idBytes) ?? HASH_PREFIX + sha256(JSON.stringify(own));
 }
 
 function extend(type: string, part: string | undefined): string | undefined {

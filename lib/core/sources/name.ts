@@ -47,3 +47,6 @@ export function isFromSource({
 
 /** Followed by a source's id, the path to which its provider posts. */
 export const INBOUND_PATH = "/v1/inbound/";
+
+/** Begins the id of an event whose request had no usable id. */
+export const HASH_PREFIX = "sha256:";

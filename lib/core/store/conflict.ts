@@ -3,7 +3,7 @@ import { idempotencyKeyOf } from "../idempotency-key.ts";
 import { canonicalJson, canonicalMediaType } from "../payload/canonical.ts";
 import { PROVIDERS } from "../signatures/providers.ts";
 import { canonicalKeptOf } from "../sources/kept.ts";
-import { isFromSource } from "../sources/name.ts";
+import { HASH_PREFIX, isFromSource } from "../sources/name.ts";
 import { TENANT_EXTENSION } from "../tenants/tenant.ts";
 
 /** A stored event, with or without its payload. */
@@ -12,9 +12,16 @@ export type StoredAttributes = Pick<EventSummary, keyof StoredEvent>;
 /** The extensions of CloudEvents' distributed tracing. Each attempt can have its own. */
 const TRACE_CONTEXT: ReadonlySet<string> = new Set(["traceparent", "tracestate"]);
 
-const VARYING_TYPE_PREFIXES = Object.values(PROVIDERS).flatMap(({ inbound }) =>
-  inbound.bodyVaries ? `${inbound.typePrefix}.` : [],
-);
+const FORMATS = Object.values(PROVIDERS).map(({ inbound }) => inbound);
+
+/** Whether a provider sends this event again with another body, so that only its id can tell a retry. */
+function mayBodyVary({ id, type }: Pick<CloudEvent, "id" | "type">): boolean {
+  const format = FORMATS.find(
+    ({ typePrefix }) => typePrefix !== undefined && type.startsWith(`${typePrefix}.`),
+  );
+  // A hash covers all of the body but the counter. An id that a user chose could be that of another event.
+  return format?.bodyVaries === true || (format?.attemptCounter !== undefined && id.startsWith(HASH_PREFIX));
+}
 
 /**
  * Whether a record that has a stored event's identity or idempotency key is another event, and no retry of that one.
@@ -34,7 +41,7 @@ export function isConflict(
 
   const isFromProvider = isFromSource(first) && isFromSource(repeat);
   if (isFromProvider && canonicalKeptOf(a) !== canonicalKeptOf(b)) return true;
-  if (isFromProvider && VARYING_TYPE_PREFIXES.some((prefix) => a.type.startsWith(prefix))) return false;
+  if (isFromProvider && mayBodyVary(a)) return false;
   if (a.subject !== b.subject || !isSamePayload) return true;
   // A source takes the other attributes from the request's headers.
   if (isFromProvider) return false;
