@@ -5,7 +5,6 @@ import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createBudget } from "#postgres/db/budget/budget.ts";
 import { servePools } from "#postgres/db/budget/pools.ts";
 import { adoptHostVariables, groupsInUse } from "#runtime/config.ts";
-import { isLoopbackHost } from "#runtime/http.ts";
 import { runProcess } from "#runtime/process.ts";
 import { OperatorError } from "#runtime/service.ts";
 
@@ -53,11 +52,7 @@ await runProcess({
       WAIT_MS + config.database.connectTimeoutMs,
     );
     const features = [...FEATURES, ...workers.roles.map(reportRole)];
-    // A hosting platform puts the one port on the internet.
-    const protectsMetrics = !isLoopbackHost(config.process.host);
-    const server = await createServer({ ...shared, log: log.scope("server") }, features, {
-      protectsMetrics,
-    });
+    const server = await createServer({ ...shared, log: log.scope("server") }, features);
     // Services stop in reverse order, so the workers still store while the server finishes its calls.
     return [...workers.services, ...server];
   },

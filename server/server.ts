@@ -1,6 +1,7 @@
 import { INBOUND_PATH } from "#core/sources/name.ts";
 import { createChoiceWatch } from "#event-store/watch.ts";
 import { noteLogRanges } from "#postgres/consumers/log-partitions.ts";
+import { isLoopbackHost } from "#runtime/http.ts";
 import { hideKey } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 
@@ -26,21 +27,11 @@ import { createTenantLimiter } from "./tenants/limiter.ts";
 import { rejectOthers } from "./tenants/tokens.ts";
 import { createTopicSetup } from "./topic-setup.ts";
 
-/** Options of {@link createServer}. */
-export interface ServerOptions {
-  /** Whether /metrics on the main port always needs the scope admin.read. Default: only through a proxy. */
-  readonly protectsMetrics?: boolean;
-}
-
 /**
  * Assembles the server from its features and returns its services in start order. The log and PostgreSQL may be
  * unavailable: the server starts anyway, reports what is missing, and recovers by itself.
  */
-export async function createServer(
-  process: ServerProcess,
-  features: readonly Feature[],
-  { protectsMetrics = false }: ServerOptions = {},
-): Promise<Service[]> {
+export async function createServer(process: ServerProcess, features: readonly Feature[]): Promise<Service[]> {
   const { config, log, telemetry, tracer, resources } = process;
   const { http } = config;
   const { tenantsOnly } = config.tenants;
@@ -130,8 +121,9 @@ export async function createServer(
   const metricsRoute = {
     ...health.metricsRoute,
     scope: "admin.read" as const,
-    ...(!protectsMetrics && {
-      isOpenTo: (request: ServerRequest) => !isProxied(request, config.process.host),
+    // Beyond loopback, a request from the internet can look like one from a scraper.
+    ...(isLoopbackHost(config.process.host) && {
+      isOpenTo: (request: ServerRequest) => !isProxied(request),
     }),
   };
   const mainRoutes = tenantsOnly

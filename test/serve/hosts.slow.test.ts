@@ -130,21 +130,25 @@ test("doctor and migrate name every setting that would stop a server, and nothin
   expect((await run("migrate", { WEIR_DATABASE_URL: database.url, ...partial })).code).toBe(0);
 });
 
-test("beyond loopback, /metrics needs admin.read or a port of its own", async () => {
-  const env = { WEIR_HOST: "0.0.0.0" };
-  await using weir = await startWeir({ serve: true, env });
-  const statusWith = async (scope: string): Promise<number> => {
-    const headers = { authorization: `Bearer ${await weir.token({ scope })}` };
-    return (await fetch(`${weir.baseUrl}/metrics`, { headers })).status;
-  };
-  expect((await fetch(`${weir.baseUrl}/metrics`)).status).toBe(401);
-  expect([await statusWith("events.write"), await statusWith("admin.read")]).toEqual([403, 200]);
+test.each(["serve", "server"])(
+  "beyond loopback, /metrics of weir %s needs admin.read or a port of its own",
+  async (command) => {
+    const env = { WEIR_HOST: "0.0.0.0" };
+    const serve = command === "serve";
+    await using weir = await startWeir({ serve, env });
+    const statusWith = async (scope: string): Promise<number> => {
+      const headers = { authorization: `Bearer ${await weir.token({ scope })}` };
+      return (await fetch(`${weir.baseUrl}/metrics`, { headers })).status;
+    };
+    expect((await fetch(`${weir.baseUrl}/metrics`)).status).toBe(401);
+    expect([await statusWith("events.write"), await statusWith("admin.read")]).toEqual([403, 200]);
 
-  const port = String(await freePort());
-  await using other = await startWeir({ serve: true, env: { ...env, WEIR_METRICS_PORT: port } });
-  expect((await fetch(`${other.baseUrl}/metrics`)).status).toBe(404);
-  expect((await fetch(`http://127.0.0.1:${port}/metrics`)).status).toBe(200);
-});
+    const port = String(await freePort());
+    await using other = await startWeir({ serve, env: { ...env, WEIR_METRICS_PORT: port } });
+    expect((await fetch(`${other.baseUrl}/metrics`)).status).toBe(404);
+    expect((await fetch(`http://127.0.0.1:${port}/metrics`)).status).toBe(200);
+  },
+);
 
 test("a role in trouble is a note in /readyz, which stays ready", async () => {
   const env = { WEIR_OUTBOXES: `shop=postgres://weir@127.0.0.1:${await freePort()}/shop` };
