@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 
 import { ALERT_SUBSCRIPTION } from "#core/alerts/event.ts";
 import { type ObservedFinding } from "#core/alerts/tracking.ts";
+import { areAllReceiversPaused } from "#postgres/alerts/receivers.ts";
 import { recordObservation } from "#postgres/alerts/tracking.ts";
 import { type Database, isDistant } from "#postgres/db/pool.ts";
 import { detailOf } from "#runtime/finding.ts";
@@ -53,8 +54,10 @@ export function createAlertWatch(
         const judgement = await judge(signal);
         const findings = toObserved(judgement);
         await recordObservation(database, { server, findings, complete: judgement.complete });
+        const isMuted = await areAllReceiversPaused(database);
         judgedAt = performance.now();
         canAlert =
+          !isMuted &&
           NEEDED.every((check) => findings.get(check)?.length === 0) &&
           !findings.get("tasks")?.some(({ code }) => code === "TASK_STUCK") &&
           !judgement.findings.get("subscriptions")?.some(isBrokenChannel);

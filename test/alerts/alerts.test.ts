@@ -8,6 +8,7 @@ import { repeat } from "#runtime/periodic.ts";
 import { createAlertWatch } from "../../server/alerts/watch.ts";
 import { type StatusFinding } from "../../server/status/finding.ts";
 import { readStatus, runCli } from "../support/cli/status.ts";
+import { createTestDatabase } from "../support/database.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
 import { openDatabase } from "../support/postgres/fixture.ts";
@@ -158,8 +159,8 @@ test("the status names a task that is stuck in another process, until it continu
   await expect.poll(problem, { interval: 500 }).not.toContain("Sweeping");
 });
 
-test("/statusz does not rely on an old result, or on a process with a stuck task", async () => {
-  await using database = openDatabase(fixture.weir.databaseUrl);
+/** The findings of the checks that an alert depends on, when all is well. */
+function noFindings(): Map<string, StatusFinding[]> {
   const checks = [
     "dependencies",
     "restore",
@@ -170,7 +171,31 @@ test("/statusz does not rely on an old result, or on a process with a stuck task
     "webhooks",
     "workers",
   ];
-  const findings = new Map<string, StatusFinding[]>(checks.map((check) => [check, []]));
+  return new Map(checks.map((check) => [check, []]));
+}
+
+test("/statusz fails while every receiver is paused, but not without a receiver", async () => {
+  await using created = await createTestDatabase();
+  await using database = openDatabase(created.url);
+  const watch = createAlertWatch(database, async () => ({ findings: noFindings(), complete: new Set() }));
+  async function canAlertWith(id: string, state: string): Promise<boolean> {
+    await database.pool.query(
+      `insert into delivery.subscription (id, state, description, filter, ordered, retry, destination)
+       values ($1, $2, '', '', false, '{}', '{"kind": "pull"}')`,
+      [id, state],
+    );
+    await watch.step(signal);
+    return watch.canAlert;
+  }
+  expect(await canAlertWith("orders", "PAUSED")).toBe(true);
+  expect(await canAlertWith("alerts", "PAUSED")).toBe(false);
+  expect(await canAlertWith("billing", "ACTIVE")).toBe(false);
+  expect(await canAlertWith("alerts-chat", "ACTIVE")).toBe(true);
+});
+
+test("/statusz does not rely on an old result, or on a process with a stuck task", async () => {
+  await using database = openDatabase(fixture.weir.databaseUrl);
+  const findings = noFindings();
   const watch = createAlertWatch(database, async () => ({ findings, complete: new Set() }));
   await watch.step(signal);
   expect(watch.canAlert).toBe(true);
