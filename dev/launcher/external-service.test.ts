@@ -42,6 +42,7 @@ it.each([
   ["postgres://weir:secret@db.example/weir", "db.example:5432"],
   ["postgresql://[::1]:5433/weir", "[::1]:5433"],
   ["postgres:///weir?host=/run/postgresql", undefined],
+  ["postgres://weir:secret@/weir?host=/run/postgresql", undefined],
   ["postgres://weir@%2Frun%2Fpostgresql/weir", undefined],
 ])("finds the address in %s", (url, address) => {
   expect(postgresAddress(url)).toBe(address);

@@ -2,6 +2,8 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { readDatabaseUrl } from "#core/database-url.ts";
+
 const CONNECT_MS = 3_000;
 const RETRY_MS = 250;
 
@@ -43,12 +45,11 @@ export async function untilReached(
   }
 }
 
-/** The `host:port` of a PostgreSQL URL, or undefined for a Unix socket. */
+/** The `host:port` of a PostgreSQL URL, or undefined for a Unix socket or a host in its parameters. */
 export function postgresAddress(url: string): string | undefined {
-  const { hostname, port } = new URL(url);
-  return hostname === "" || hostname.startsWith("%2F")
-    ? undefined
-    : `${hostname}:${port === "" ? 5432 : port}`;
+  const { host, parameters } = readDatabaseUrl(url);
+  if (host === "" || host.startsWith("%2F") || parameters["host"]) return undefined;
+  return /:\d+$/.test(host) ? host : `${host}:5432`;
 }
 
 async function connectError(address: string): Promise<string | undefined> {

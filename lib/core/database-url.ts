@@ -1,9 +1,36 @@
 import { nearest, simplified } from "./filter/suggest.ts";
 
 // Every runtime has it, but this layer has the types of none.
-declare const URL: {
-  parse(url: string, base?: string): Readonly<Record<"pathname" | "search" | "hash", string>> | null;
-};
+declare const URL: { parse(url: string, base?: string): ParsedUrl | null };
+
+interface ParsedUrl extends Readonly<Record<"host" | "pathname" | "search" | "hash", string>> {
+  readonly searchParams: Iterable<readonly [string, string]>;
+}
+
+/** Unlike the URL class, pg accepts a user without a host, as in postgres://app@/shop?host=/socket. */
+function parse(url: string): ParsedUrl | null {
+  return URL.parse(url) ?? URL.parse(url.replace("@/", "@localhost/"), "postgres://localhost");
+}
+
+/** The parts of a PostgreSQL URL that are not secret, apart from some of its parameters. */
+export interface DatabaseUrl {
+  /** The server as the URL names it: a host with any port, or the folder of a socket. It may be "". */
+  readonly host: string;
+  /** The database's name, with its percent-encoding. It may be "". */
+  readonly database: string;
+  readonly parameters: Values;
+}
+
+/** Reads a PostgreSQL URL. The parts of one that cannot be parsed are empty. */
+export function readDatabaseUrl(url: string): DatabaseUrl {
+  const parsed = parse(url);
+  const parameters: Values = Object.fromEntries(parsed?.searchParams ?? []);
+  return {
+    host: parameters["host"] || parsed?.host || "",
+    database: parsed?.pathname.slice(1) ?? "",
+    parameters,
+  };
+}
 
 /** The parameters of a URL, or environment variables. */
 type Values = Readonly<Record<string, string | undefined>>;
@@ -31,8 +58,7 @@ export const VALID_URL_RULE =
  * would be "app", and errors would show the rest of the password as the database's name.
  */
 export function isMalformed(url: string): boolean {
-  // pg accepts a user without a host.
-  const parsed = URL.parse(url) ?? URL.parse(url.replace("@/", "@host/"), "postgres://host");
+  const parsed = parse(url);
   if (parsed === null) return true;
   return /@.*[:/]/.test(parsed.pathname) || /^[^=]*@/.test(parsed.search) || parsed.hash.includes("@");
 }

@@ -1,4 +1,4 @@
-import { ignoredParameters, ignoredVariables } from "#core/database-url.ts";
+import { ignoredParameters, ignoredVariables, readDatabaseUrl } from "#core/database-url.ts";
 import { editDistance } from "#core/filter/suggest.ts";
 
 import { weirCommand } from "./installation.ts";
@@ -230,9 +230,7 @@ export function ignoredDatabaseOptions(env: Environment = process.env): readonly
     ),
   ];
   return urls
-    .flatMap(([place, url]) =>
-      ignoredParameters(Object.fromEntries(URL.parse(url)?.searchParams ?? []), place),
-    )
+    .flatMap(([place, url]) => ignoredParameters(readDatabaseUrl(url).parameters, place))
     .concat(ignoredVariables(env));
 }
 

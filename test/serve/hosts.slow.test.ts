@@ -150,6 +150,14 @@ test.each(["serve", "server"])(
   },
 );
 
+test("a database URL may have its host only as a parameter, as Cloud SQL's socket has", async () => {
+  await using database = await createEmptyDatabase();
+  const { username, password, hostname, port, pathname } = new URL(database.url);
+  const databaseUrl = `postgresql://${username}:${password}@${pathname}?host=${hostname}&port=${port}`;
+  await using weir = await startWeir({ serve: true, databaseUrl, env: WEBHOOK_SETTINGS });
+  await expectWebhook(weir, await weir.token());
+});
+
 test("a role in trouble is a note in /readyz, which stays ready", async () => {
   const env = { WEIR_OUTBOXES: `shop=postgres://weir@127.0.0.1:${await freePort()}/shop` };
   await using weir = await startWeir({ serve: true, env });

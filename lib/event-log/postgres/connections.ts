@@ -1,3 +1,4 @@
+import { readDatabaseUrl } from "#core/database-url.ts";
 import { withPublicText } from "#core/public-text.ts";
 import { type Budget } from "#postgres/db/budget/budget.ts";
 import { eventLogPools } from "#postgres/db/budget/pools.ts";
@@ -57,9 +58,8 @@ export function openConnections(
     budget?.open(name, { settings: PLANNER_SETTINGS }) ??
     createDatabase({ ...eventLogPools(config)[name], settings: PLANNER_SETTINGS, logger });
   const [appends, requests] = [open("append"), open("log")];
-  const url = new URL(config.database.url);
   return {
-    destination: `PostgreSQL at ${url.searchParams.get("host") ?? (url.host || "localhost")}`,
+    destination: `PostgreSQL at ${readDatabaseUrl(config.database.url).host || "localhost"}`,
     appends,
     requests,
     notifier: requests.notifierOf(LOG_CHANNEL),

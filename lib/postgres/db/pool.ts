@@ -2,6 +2,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { callbackify } from "node:util";
 import pg from "pg";
 
+import { readDatabaseUrl } from "#core/database-url.ts";
 import { Client } from "#postgres-client/client.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Span, type Tracer } from "#runtime/telemetry/tracing.ts";
@@ -199,7 +200,7 @@ export function statementTimeoutOf({ pool }: Database): number {
 
 /** Returns a {@link Database.startSpan}. */
 export function spansOf(tracer: Tracer, url: string): () => Span<"transaction"> | undefined {
-  const database = decodeURIComponent(new URL(url).pathname.slice(1));
+  const database = decodeURIComponent(readDatabaseUrl(url).database);
   const start = {
     name: `TRANSACTION ${database}`,
     attributes: {

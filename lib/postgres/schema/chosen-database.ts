@@ -1,3 +1,4 @@
+import { readDatabaseUrl } from "#core/database-url.ts";
 import { chosenDatabaseVariable } from "#runtime/config.ts";
 
 import { type Tx } from "../db/tx.ts";
@@ -60,6 +61,5 @@ export async function describeDatabase(db: Pick<Tx, "query">, url: string): Prom
 }
 
 function describePlace(database: string, url: string): string {
-  const parsed = URL.parse(url);
-  return `${database} at ${parsed?.searchParams.get("host") || parsed?.host || "the default host"}`;
+  return `${database} at ${readDatabaseUrl(url).host || "the default host"}`;
 }

@@ -1,3 +1,4 @@
+import { readDatabaseUrl } from "#core/database-url.ts";
 import { skipsVerification } from "#core/tls.ts";
 
 import { certificates, databaseUrl, diskSize, duration, integer } from "./schemas.ts";
@@ -67,7 +68,7 @@ export const DATABASE = defineGroup({
     {
       keys: ["url", "ca"],
       check(values, report) {
-        const { sslmode, uselibpqcompat } = Object.fromEntries(new URL(values.url).searchParams);
+        const { sslmode, uselibpqcompat } = readDatabaseUrl(values.url).parameters;
         if (values.ca !== undefined && skipsVerification(sslmode, uselibpqcompat === "true"))
           report(
             "WEIR_DATABASE_CA",

@@ -20,8 +20,7 @@ const location: Schema<OutboxLocation> = text
     return { id: id.trim(), url: url.trim() };
   })
   .refine(
-    ({ id, url }) =>
-      isOutboxId(id) && /^postgres(ql)?:\/\//.test(url) && URL.canParse(url) && !isMalformed(url),
+    ({ id, url }) => isOutboxId(id) && /^postgres(ql)?:\/\//.test(url) && !isMalformed(url),
     "must be id=URL pairs separated by commas, such as shop=postgres://relay@db/shop. An id starts with a letter and has up to 63 of a-z 0-9 _ -. Percent-encode a comma in a URL as %2C, and special characters in a password, such as # as %23 and / as %2F",
   );
 

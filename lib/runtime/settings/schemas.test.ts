@@ -38,6 +38,12 @@ test.each([
   expect(databaseUrl.parse(text)).toBe(text);
 });
 
+test("a URL may have a user and no host, as for a socket, and its parameters are still checked", () => {
+  const text = "postgresql://app:pw@/db?host=/cloudsql/shop:europe-west1:db";
+  expect(databaseUrl.parse(text)).toBe(text);
+  expect(databaseUrl.safeParse(`${text}&sslcrl=/a.crl`).error?.message).toContain("has sslcrl");
+});
+
 test.each([
   "postgres://weir:a%2Fb@host/db",
   "postgres://me@server:a@b@host/db",

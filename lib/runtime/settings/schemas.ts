@@ -7,6 +7,7 @@ import {
   hasSeveralHosts,
   isMalformed,
   ONE_HOST_RULE,
+  readDatabaseUrl,
   VALID_URL_RULE,
 } from "#core/database-url.ts";
 import { CERTIFICATES_RULE, readCertificates } from "#core/tls.ts";
@@ -144,10 +145,15 @@ export function url(...protocols: readonly string[]): Schema<string> {
 export const databaseUrl: Schema<string> = z
   .string()
   .refine((value) => !hasSeveralHosts(value), ONE_HOST_RULE)
-  .pipe(url("postgres:", "postgresql:"))
+  .pipe(
+    z
+      .string()
+      .trim()
+      .regex(/^postgres(ql)?:/i, "must be a URL that begins with postgres:// or postgresql://"),
+  )
   .pipe(z.string().refine((value) => !isMalformed(value), { error: VALID_URL_RULE, abort: true }))
   .superRefine((value, context) => {
-    const ignored = findIgnored(Object.fromEntries(URL.parse(value)?.searchParams ?? []));
+    const ignored = findIgnored(readDatabaseUrl(value).parameters);
     for (const { name, advice } of ignored.filter((each) => each.isProtective))
       context.addIssue(`has ${name}, which Weir would ignore; ${advice}. Correct or remove it.`);
   });
