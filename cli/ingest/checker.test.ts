@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { cloudEvent, type CloudEventInit } from "../../sdk/index.ts";
+import { attributeOf, cloudEvent, type CloudEventInit } from "../../sdk/index.ts";
 import { createChecker } from "./checker.ts";
 import { createConflictDetector } from "./conflicts.ts";
 import { type InputRecord } from "./record.ts";
@@ -45,6 +45,35 @@ test("with an idempotency key, another extension is no conflict, but another ten
   expect(
     sent.map((extensions) => findConflict(cloudEvent({ ...BASE, idempotencyKey: "k", extensions }))),
   ).toEqual([undefined, undefined, "identity"]);
+});
+
+/** The key that is derived for BASE. */
+const DERIVED = "weir-b7a81a672863be6b59ed2fdf7799b2e9";
+const OF_REPLAY = "-conflict-95cc351159f72c24";
+
+test("with a derived key, another extension is a conflict, but another time, trace or cause is not", () => {
+  const findConflict = createConflictDetector(() => {});
+  const sent: readonly Record<string, string>[] = [
+    {},
+    { traceparent: "t", causationid: "c" },
+    { user: "bob" },
+  ];
+  const events = sent.map((extensions, at) =>
+    cloudEvent({ ...BASE, time: `${SECOND}.${at}Z`, idempotencyKey: DERIVED, extensions }),
+  );
+  expect(events.map(findConflict)).toEqual([undefined, undefined, "key"]);
+});
+
+test.each([
+  ["as it is", "1", DERIVED, DERIVED],
+  ["as a replayed conflict", `1${OF_REPLAY}`, DERIVED, DERIVED],
+  ["as a replayed conflict with a new key", `1${OF_REPLAY}`, DERIVED + OF_REPLAY, DERIVED + OF_REPLAY],
+  ["with an edited id", "2", DERIVED, undefined],
+  ["as a replayed conflict with an edited id", "2", DERIVED + OF_REPLAY, undefined],
+  ["with an edited id and its producer's own key", "2", "k", "k"],
+])("an exported event that is sent %s has only a key that is its own", (_, id, idempotencyKey, sentKey) => {
+  const checked = createChecker(() => {}).check(recordOf({ id, idempotencyKey }));
+  expect("event" in checked && attributeOf(checked.event, "weiridempotencykey")).toBe(sentKey);
 });
 
 test.each([false, true])("rejects other content under an idempotency key (dry run: %s)", (isDryRun) => {

@@ -1,3 +1,4 @@
+import { withoutForeignKey } from "../../lib/frontend/cloudevents/keys.ts";
 import { attributeOf, type CloudEvent, dataOf } from "../../sdk/index.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { isJsonType, jsonTextOf } from "../output/payload.ts";
@@ -79,13 +80,14 @@ export function createChecker(print: (message: string) => void, isDryRun = false
       file = name === "-" ? "stdin" : name;
     },
     check(record) {
-      const { event, violations } = record.parse();
-      if (event === undefined) {
+      const { event: parsed, violations } = record.parse();
+      if (parsed === undefined) {
         const message = violations
           .map(({ field, description }) => (field === "" ? description : `${field}: ${description}`))
           .join("; ");
         return { rejection: { reason: violations[0]?.reason ?? "MALFORMED", message, violations } };
       }
+      const event = withoutForeignKey(parsed);
       const conflict = findConflict(event);
       if (conflict !== undefined)
         return { rejection: { reason: "CONFLICT", message: CONFLICTS[conflict], violations: [] } };
@@ -94,7 +96,7 @@ export function createChecker(print: (message: string) => void, isDryRun = false
     },
     remember(record) {
       const { event } = record.parse();
-      if (event !== undefined) findConflict(event);
+      if (event !== undefined) findConflict(withoutForeignKey(event));
     },
     reportRejection(line, { message, violations }) {
       const details = violations

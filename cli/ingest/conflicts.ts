@@ -1,6 +1,7 @@
 import { createHash, hash } from "node:crypto";
 
 import { comparedContentOf } from "../../lib/frontend/cloudevents/content.ts";
+import { comparedWithDerivedKey } from "../../lib/frontend/cloudevents/keys.ts";
 import { attributeOf, type CloudEvent } from "../../sdk/index.ts";
 
 /** What an event shares with an earlier one that has other content: its source, id and time, or its idempotency key. */
@@ -51,7 +52,7 @@ function instantOf(event: CloudEvent): string {
   return Number.isNaN(seconds) ? time : `${String(seconds)}.${fraction.slice(1, 7).padEnd(6, "0")}`;
 }
 
-// As in lib/core/store/conflict.ts, a retry may differ in its trace context, and with an idempotency key in much more.
+// As in lib/core/store/conflict.ts, a retry may differ in its trace context, and with a key that its producer chose in much more.
 const NOT_COMPARED = ["time", "traceparent", "tracestate"];
 const COMPARED_WITH_KEY = ["subject", "tenant", "weiridempotencykey"];
 
@@ -66,7 +67,7 @@ function contentHash(event: CloudEvent): number {
     .toSorted()
     .map((name) => [name, name === "datacontenttype" ? mediaType : attributeOf(event, name)]);
   return createHash("sha256")
-    .update(JSON.stringify([event.type, attributes, typeof payload]))
+    .update(JSON.stringify([event.type, attributes, comparedWithDerivedKey(event), typeof payload]))
     .update(payload ?? "")
     .digest()
     .readUIntBE(0, 6);

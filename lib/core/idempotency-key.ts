@@ -28,3 +28,8 @@ export function deriveKey(type: string, subject: string | undefined, id: string)
 
 /** The form that is reserved for the results of {@link deriveKey}. */
 export const DERIVED_KEY: RegExp = /^weir-[0-9a-f]{32}$/;
+
+/** An id or key as its producer gave it, without the hash that the replay of a conflict appends. */
+export function withoutReplaySuffix(text: string): string {
+  return text.replace(/(?:-conflict-[0-9a-f]{16})+$/, "");
+}

@@ -357,6 +357,11 @@ describe("with a default worker", () => {
     await expect
       .poll(async () => (await cli("dead-letters", "list", "--json")).stdout, { timeout: 20_000 })
       .toContain("leave the id out");
+    const { name: bobs } = await client.publish({ ...event, extensions: { user: "bob" } });
+    await expect
+      .poll(async () => (await admin.deadLetters.listDeadLetters({})).deadLetters.map(({ detail }) => detail))
+      .toEqual(Array(2).fill(expect.stringContaining("resolve it instead of replaying it")));
+    expect((await client.get(bobs)).extensions).not.toHaveProperty("user");
   });
 
   it("stores a poisoned event once it is corrected as the manual says", async () => {

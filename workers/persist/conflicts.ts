@@ -33,7 +33,8 @@ export function describeConflict(conflict: StoredEvent, first: FullKey | undefin
   return (
     `A different event with the same ${shared} is already stored: ${formatEventName(source, first?.eventId ?? id)}. ` +
     (isDerived
-      ? "The key comes from the event's type, subject and id. If these are separate events, leave the id out when you publish them. "
+      ? "The key comes from the event's type, subject and id. If these are separate events, leave the id out when you publish them. " +
+        "If this is a retry with an extension that changes in each attempt, resolve it instead of replaying it, and give such events an idempotency key. "
       : "") +
     `A replay stores this one with the id ${JSON.stringify(withNewId(conflict, { idCoversKept: true }).event.id)}.`
   );

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 
 import { toErased } from "../erasures/erased.ts";
 import { type CloudEvent, type StoredEvent } from "../event.ts";
+import { deriveKey } from "../idempotency-key.ts";
 import { extensionOf } from "../sources/kept.ts";
 import { isConflict } from "./conflict.ts";
 
@@ -36,6 +37,8 @@ function eventOf({ ext = {}, principal = "alice", isErased, ...attributes }: Ske
 }
 
 const KEYED = { ext: { weiridempotencykey: "k" } };
+const DERIVED = { ext: { weiridempotencykey: deriveKey("paid", "order", "1"), user: "ann" } };
+const derivedWith = (ext: Sketch["ext"]): Sketch => ({ ext: { ...DERIVED.ext, ...ext } });
 const provided = (type: string): Sketch => ({ source: "/sources/in", principal: "sources/in", type });
 const [GITHUB, STRIPE] = [provided("github.push"), provided("stripe.charge.succeeded")];
 const query = (providerquery: string): Sketch => ({ ext: { providerquery } });
@@ -62,6 +65,21 @@ test.each<[repeat: string, conflict: boolean, first: Sketch, change: Sketch]>([
   ["the key and another subject", true, KEYED, { subject: "invoice" }],
   ["the key and another payload", true, KEYED, { payload: "other" }],
   ["the key and another tenant", true, KEYED, { ext: { ...KEYED.ext, tenant: "b" } }],
+  ["a derived key and another time", false, DERIVED, { time: { text: "", seconds: 5, nanos: 0 } }],
+  ["a derived key and another trace", false, DERIVED, derivedWith({ traceparent: "b", tracestate: "c" })],
+  [
+    "a derived key and another cause",
+    false,
+    DERIVED,
+    derivedWith({ causationid: "b", weircausationsource: "/c", correlationid: "d" }),
+  ],
+  ["a derived key and no media type for JSON", false, DERIVED, { datacontenttype: undefined }],
+  ["a derived key and the id of a replay", false, DERIVED, { id: "1-conflict-95cc351159f72c24" }],
+  ["a derived key and another extension", true, DERIVED, derivedWith({ user: "bob" })],
+  ["a derived key and a partition key", true, DERIVED, derivedWith({ partitionkey: "p" })],
+  ["a derived key and another id", true, DERIVED, { id: "2" }],
+  ["a derived key and another schema", true, DERIVED, { dataschema: "urn:a" }],
+  ["a derived key and another media type", true, DERIVED, { datacontenttype: "text/plain" }],
   ["the tenant of an erased event", false, { isErased: true }, { isErased: false, type: "a", payload: "b" }],
   [
     "another tenant than an erased event",

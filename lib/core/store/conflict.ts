@@ -1,5 +1,11 @@
 import { type CloudEvent, type EventSummary, type StoredEvent } from "../event.ts";
-import { idempotencyKeyOf } from "../idempotency-key.ts";
+import {
+  DERIVED_KEY,
+  IDEMPOTENCY_KEY_EXTENSION,
+  idempotencyKeyOf,
+  withoutReplaySuffix,
+} from "../idempotency-key.ts";
+import { CAUSATION_ID, CAUSATION_SOURCE, CORRELATION_ID } from "../journey/causes.ts";
 import { canonicalJson, canonicalMediaType } from "../payload/canonical.ts";
 import { PROVIDERS } from "../signatures/providers.ts";
 import { canonicalKeptOf } from "../sources/kept.ts";
@@ -11,6 +17,15 @@ export type StoredAttributes = Pick<EventSummary, keyof StoredEvent>;
 
 /** The extensions of CloudEvents' distributed tracing. Each attempt can have its own. */
 const TRACE_CONTEXT: ReadonlySet<string> = new Set(["traceparent", "tracestate"]);
+
+/** What the SDKs add by themselves. A handler can record the same event for several causes. */
+const ADDED_BY_SDKS: ReadonlySet<string> = new Set([
+  ...TRACE_CONTEXT,
+  CAUSATION_ID,
+  CAUSATION_SOURCE,
+  CORRELATION_ID,
+  IDEMPOTENCY_KEY_EXTENSION,
+]);
 
 const FORMATS = Object.values(PROVIDERS).map(({ inbound }) => inbound);
 
@@ -46,7 +61,9 @@ export function isConflict(
   // A source takes the other attributes from the request's headers.
   if (isFromProvider) return false;
   const key = idempotencyKeyOf(a);
-  if (key !== undefined && key === idempotencyKeyOf(b)) return false;
+  // A producer that chose a key has said that the two are one event. Nobody has said so of a derived key.
+  if (key !== undefined && key === idempotencyKeyOf(b))
+    return DERIVED_KEY.test(key) && statedAttributesOf(a) !== statedAttributesOf(b);
 
   return (
     a.id !== b.id ||
@@ -59,6 +76,19 @@ export function isConflict(
       (name) => !TRACE_CONTEXT.has(name) && a.extensions.get(name) !== b.extensions.get(name),
     )
   );
+}
+
+/**
+ * Returns a text that two events with one derived key share if their producer gave them the same id, media type, schema and
+ * extensions. The keys of replayed conflicts contain its hash, so it must not change.
+ */
+export function statedAttributesOf(
+  event: Pick<CloudEvent, "id" | "datacontenttype" | "dataschema" | "extensions">,
+): string {
+  const { id, datacontenttype, dataschema, extensions } = event;
+  const stated = [...extensions].filter(([name]) => !ADDED_BY_SDKS.has(name));
+  const sorted = stated.toSorted(([a], [b]) => (a < b ? -1 : 1));
+  return JSON.stringify([withoutReplaySuffix(id), canonicalMediaType(datacontenttype), dataschema, sorted]);
 }
 
 /** Many small repeats of one large event must not each parse it. */

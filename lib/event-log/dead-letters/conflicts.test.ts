@@ -1,11 +1,11 @@
-import { assert, expect, test } from "vitest";
+import { assert, describe, expect, test } from "vitest";
 
 import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structured-json.ts";
 import { type DeadLetter, decodeDeadLetter, encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { toErased } from "#core/erasures/erased.ts";
 import { type CloudEvent, type StoredEvent } from "#core/event.ts";
-import { idempotencyKeyOf } from "#core/idempotency-key.ts";
+import { deriveKey, idempotencyKeyOf } from "#core/idempotency-key.ts";
 
 import { decodeRecord } from "../record.ts";
 import { asReplayed, type FindKeyOwners, withNewId } from "./conflicts.ts";
@@ -115,6 +115,37 @@ test.each<[string, string, Record<string, StoredEvent>]>([
   expect(await keyOf({}, async (events) => events.map(({ event }) => owners[idempotencyKeyOf(event)!]))).toBe(
     expected,
   );
+});
+
+describe("a conflict with a derived key", () => {
+  const key = deriveKey("paid", undefined, "inv-7");
+  const byUser = (user: string, weiridempotencykey = key, more = {}) => ({
+    extensions: new Map(Object.entries({ ...more, user, weiridempotencykey })),
+  });
+  const ownedBy =
+    (...owners: readonly StoredEvent[]): FindKeyOwners =>
+    async (events) =>
+      events.map(({ event }) =>
+        owners.find((owner) => idempotencyKeyOf(owner.event) === idempotencyKeyOf(event)),
+      );
+  const ann = changed(byUser("ann"));
+
+  test("gets a new key for each set of attributes, whatever its trace and time", async () => {
+    const bob = await keyOf(byUser("bob"), ownedBy(ann));
+    expect(new Set([key, bob, await keyOf(byUser("carol"), ownedBy(ann))]).size).toBe(3);
+    const retry = { ...byUser("bob", key, { traceparent: "t" }), time: timestampFrom(1_900_000_000, 5) };
+    expect(await keyOf(retry, ownedBy(ann))).toBe(bob);
+  });
+
+  test("keeps the key under which 0.13.0 stored its replay, which no other conflict gets", async () => {
+    const storedKey = `${key}-conflict-cc190661ff91eaeb`;
+    const owners = ownedBy(
+      ann,
+      changed({ id: "inv-7-conflict-0123456789abcdef", ...byUser("bob", storedKey) }),
+    );
+    expect(await keyOf(byUser("bob"), owners)).toBe(storedKey);
+    expect([key, storedKey]).not.toContain(await keyOf(byUser("carol"), owners));
+  });
 });
 
 test("a long id or key stays within its limit, in whole characters, and distinct", async () => {

@@ -7,13 +7,14 @@ import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { formatEventName } from "#core/event-name.ts";
 import { type CloudEvent, type StoredEvent } from "#core/event.ts";
 import {
+  DERIVED_KEY,
   IDEMPOTENCY_KEY_EXTENSION,
   idempotencyKeyOf,
   MAX_IDEMPOTENCY_KEY_BYTES,
 } from "#core/idempotency-key.ts";
 import { canonicalKeptOf } from "#core/sources/kept.ts";
 import { isFromSource, SOURCE_PREFIX } from "#core/sources/name.ts";
-import { haveSamePayload, isConflict } from "#core/store/conflict.ts";
+import { haveSamePayload, isConflict, statedAttributesOf } from "#core/store/conflict.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
 import { decodeRecord } from "../record.ts";
@@ -78,12 +79,34 @@ async function withUsableKey(replay: StoredEvent, findOwners: FindKeyOwners): Pr
   const { event } = replay;
   const key = idempotencyKeyOf(event);
   if (key === undefined) return replay;
-  const newKey = derive(key, MAX_IDEMPOTENCY_KEY_BYTES, event, []);
-  const extensions = new Map(event.extensions).set(IDEMPOTENCY_KEY_EXTENSION, newKey);
-  const withNewKey = { ...replay, event: { ...event, extensions } };
-  const [owner, earlierReplay] = await findOwners([replay, withNewKey]);
+  const candidates = newKeysOf(event, key).map((each) => withKey(replay, each));
+  const [owner, ...earlierReplays] = await findOwners([replay, ...candidates]);
+  const repeated = candidates.find((_, at) => isReplayOf(earlierReplays[at], event, key));
+  if (repeated !== undefined) return repeated;
   const isTaken = owner !== undefined && isConflict(owner, replay, haveSamePayload(owner.event, event));
-  return isTaken || earlierReplay !== undefined ? withNewKey : replay;
+  return isTaken ? candidates[0]! : replay;
+}
+
+/**
+ * The keys that a replay of this content may be stored under, with the key for a new replay first. Conflicts with a derived key
+ * may differ only in their attributes, so their new keys cover those. The replays that 0.13.0 stored have keys that do not.
+ */
+function newKeysOf(event: CloudEvent, key: string): readonly string[] {
+  const ofPayload = derive(key, MAX_IDEMPOTENCY_KEY_BYTES, event, []);
+  if (!DERIVED_KEY.test(key)) return [ofPayload];
+  return [derive(key, MAX_IDEMPOTENCY_KEY_BYTES, event, [statedAttributesOf(event)]), ofPayload];
+}
+
+/** Whether the owner of one of {@link newKeysOf} is a replay of this event. An erased one has nothing left to compare. */
+function isReplayOf(owner: StoredEvent | undefined, event: CloudEvent, key: string): boolean {
+  if (owner === undefined) return false;
+  if (!DERIVED_KEY.test(key) || owner.eraseTime !== undefined) return true;
+  return statedAttributesOf(owner.event) === statedAttributesOf(event);
+}
+
+function withKey(stored: StoredEvent, key: string): StoredEvent {
+  const extensions = new Map(stored.event.extensions).set(IDEMPOTENCY_KEY_EXTENSION, key);
+  return { ...stored, event: { ...stored.event, extensions } };
 }
 
 /** Appends a hash of the type, subject, payload and `more` to an id or key. */

@@ -1,0 +1,38 @@
+import { isCoreAttribute } from "#core/cloudevents/attributes.ts";
+import {
+  DERIVED_KEY,
+  deriveKey,
+  IDEMPOTENCY_KEY_EXTENSION,
+  withoutReplaySuffix,
+} from "#core/idempotency-key.ts";
+import { statedAttributesOf } from "#core/store/conflict.ts";
+import { type CloudEvent } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
+import { attributeOf } from "#sdk/cloudevents/cloud-event.ts";
+
+/**
+ * Returns the event without its idempotency key if that was derived for another event, as in an export whose ids were edited.
+ * With that key, Weir would not store it.
+ */
+export function withoutForeignKey(event: CloudEvent): CloudEvent {
+  const key = withoutReplaySuffix(attributeOf(event, IDEMPOTENCY_KEY_EXTENSION) ?? "");
+  if (!DERIVED_KEY.test(key)) return event;
+  const subject = attributeOf(event, "subject");
+  // A producer's own id may end like that of a replay.
+  const ownKeys = [event.id, withoutReplaySuffix(event.id)].map((id) => deriveKey(event.type, subject, id));
+  if (ownKeys.includes(key)) return event;
+  const attributes = { ...event.attributes };
+  delete attributes[IDEMPOTENCY_KEY_EXTENSION];
+  return { ...event, attributes };
+}
+
+/** The further attributes that Weir compares if an event's key is derived, as one text. Undefined for any other event. */
+export function comparedWithDerivedKey(event: CloudEvent): string | undefined {
+  if (!DERIVED_KEY.test(attributeOf(event, IDEMPOTENCY_KEY_EXTENSION) ?? "")) return undefined;
+  const names = Object.keys(event.attributes).filter((name) => !isCoreAttribute(name));
+  return statedAttributesOf({
+    id: event.id,
+    datacontenttype: attributeOf(event, "datacontenttype"),
+    dataschema: attributeOf(event, "dataschema"),
+    extensions: new Map(names.map((name) => [name, attributeOf(event, name)!])),
+  });
+}
