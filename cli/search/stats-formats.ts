@@ -1,6 +1,8 @@
+import { and } from "../../lib/frontend/search/filter-text.ts";
 import {
   createMeasureFormat,
   describeGaps,
+  filterErrors,
   MEASURE_TITLES,
   measuresOf,
   NO_VALUE,
@@ -17,7 +19,7 @@ type Format = (stats: Stats, query: StatsQuery) => string;
 /** The ways to print the result of `weir stats`. */
 export const STATS_FORMATS: Readonly<Record<"table" | "json" | "csv", Format>> = {
   table: toText,
-  json: (stats) => `${escapeControls(JSON.stringify(stats))}\n`,
+  json: toJson,
   csv: toCsv,
 };
 
@@ -76,6 +78,18 @@ function shortened(value: string): string {
 
 function timeAndDataOf(event: PlainEvent | undefined): string[] {
   return event === undefined ? ["", ""] : [event.time ?? event.receiveTime, payloadTextOf(event)];
+}
+
+function toJson(stats: Stats, query: StatsQuery): string {
+  const groups = stats.groups.map((group) => ({ ...group, filter: wholeFilterOf(group, query) }));
+  return `${escapeControls(JSON.stringify({ ...stats, groups }))}\n`;
+}
+
+/** The filter that selects a group's events by itself. Undefined if it would be too long. */
+function wholeFilterOf(group: StatsGroup, { filter = "" }: StatsQuery): string | undefined {
+  if (group.filter === undefined) return undefined;
+  const joined = and(filter, group.filter);
+  return filterErrors(joined).length === 0 ? joined : undefined;
 }
 
 function toCsv(stats: Stats, query: StatsQuery): string {

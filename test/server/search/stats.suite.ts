@@ -203,6 +203,13 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
         expect((await run(filter)).stderr).toBe("");
     });
 
+    test("in the command's JSON, a group's filter selects its events by itself", async () => {
+      const filter = "source = /refunds OR source = /notes";
+      const { groups } = JSON.parse((await run(filter, "--by", "data.none", "--json")).stdout) as Stats;
+      expect(groups).toHaveLength(1);
+      expect(await idsOf(groups[0]!.filter!)).toEqual(await idsOf(filter));
+    });
+
     test("the command's CSV tells an empty key from a missing one", async () => {
       const { stdout } = await run("source = /notes", "--by", "data.note", "--format", "csv");
       expect(stdout.split("\r\n").slice(1)).toEqual(['"",2,0,true', ",1,0,true", ""]);
