@@ -84,13 +84,12 @@ export interface Stats<Latest = PlainEvent> extends StatsTotals {
   readonly timeZone?: string | undefined;
   /**
    * True if events that were accepted before the call may not have been stored yet, after a wait of up to five seconds.
-   * Always false for a token that cannot read every event.
    */
   readonly storingBehind?: boolean;
   /** How many other erased events may have matched before erasure removed the fields that the filter tests. */
   readonly possiblyErased: number;
   /**
-   * Set if the filter states a start before this time, and retention has removed events from before it. A token that
+   * Set if the filter starts or ends before this time, and retention has removed events from before it. A token that
    * cannot read every event gets the start of the retention period, whether or not there were older events.
    */
   readonly keptSince: Date | undefined;

@@ -1,13 +1,13 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
 import { type Aggregation } from "#core/aggregate/aggregation.ts";
-import { erasedFilterOf, needsErasable, statedStartOf } from "#core/aggregate/gaps.ts";
+import { erasedFilterOf, needsErasable, earliestStatedTime } from "#core/aggregate/gaps.ts";
 import { AggregateLimitError } from "#core/aggregate/limits.ts";
 import { type AggregatePlan, planAggregation } from "#core/aggregate/query.ts";
 import { totalsOfAll } from "#core/aggregate/result.ts";
 import { TENANT_FIELDS } from "#core/filter/field.ts";
 import { type AggregateQuery, type EventSearch } from "#core/store/search.ts";
-import { seesAllEvents, type Visibility } from "#core/tenants/visibility.ts";
+import { type Visibility } from "#core/tenants/visibility.ts";
 import { type AggregateEventsRequest, type AggregateEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { callerKey, isViewer } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
@@ -23,6 +23,7 @@ import { type Viewer } from "../tenants/viewer.ts";
 import { type WorkMeter, workOf } from "../tenants/work.ts";
 import { toCounts, toGroupMessages } from "./aggregate-groups.ts";
 import { type AdmitExport, type ExportTurns } from "./export-admission.ts";
+import { type WaitForStoring } from "./wait-for-storing.ts";
 
 /** Dependencies of AggregateEvents. */
 export interface AggregateOptions extends Pick<ServerContext, "viewerOf"> {
@@ -30,8 +31,7 @@ export interface AggregateOptions extends Pick<ServerContext, "viewerOf"> {
   readonly exportStore: EventSearch;
   /** Limits concurrent exports and aggregations: one permit per connection of `exportStore`. */
   readonly admitExport: AdmitExport;
-  /** Resolves to whether the events that have been accepted so far were stored within a few seconds. */
-  readonly waitForStoring: (signal: AbortSignal) => Promise<boolean>;
+  readonly waitForStoring: WaitForStoring;
   /** Resolves to false only if no event was ever erased. */
   readonly mayHaveErased: (signal: AbortSignal) => Promise<boolean>;
   /** Resolves to the time before which a reader may lack events because of retention, in microseconds since 1970. */
@@ -78,13 +78,14 @@ export async function* aggregateEvents(
   const viewer = await options.viewerOf(context);
   const query = { ...readAggregateQuery(request, viewer), budgetMs: options.budgetMs };
   const work = workOf(context);
-  const timeout = isViewer(context.values.get(callerKey)) ? startViewerTimeout(context) : undefined;
-  const signal = timeout ? AbortSignal.any([context.signal, timeout]) : context.signal;
+  let timeout: AbortSignal | undefined;
   try {
+    // A backlog must use up neither the permits nor a viewer's time.
+    const storingBehind = !(await options.waitForStoring(context.signal));
+    timeout = isViewer(context.values.get(callerKey)) ? startViewerTimeout(context) : undefined;
+    const signal = timeout ? AbortSignal.any([context.signal, timeout]) : context.signal;
     // It is held until the result has been sent, which limits the number of results in memory.
     using turns = await options.admitExport(viewer.share, work, signal);
-    // The backlog would tell a restricted reader about events that it may not see.
-    const storingBehind = seesAllEvents(viewer.visibility) && !(await options.waitForStoring(signal));
     const reading = { viewer, turns, work, signal, json };
     let result: Response | undefined;
     // If what the viewer sees has changed, the counts so far are of no use.
@@ -160,9 +161,9 @@ async function* answer(
     if (erased === undefined) return undefined;
     possiblyErased = Math.max(0, erased.count - totals.erased);
   }
-  const start = statedStartOf(query);
-  const keptSince = start === undefined ? undefined : await options.keptSince(query.visibility, signal);
-  const hasExpired = keptSince !== undefined && start! < keptSince;
+  const earliest = earliestStatedTime(query);
+  const keptSince = earliest === undefined ? undefined : await options.keptSince(query.visibility, signal);
+  const hasExpired = keptSince !== undefined && earliest! < keptSince;
   const erased = erasedFilter !== undefined || needsErasable(plan) ? totals.erased : 0;
   const leftOut = totals.missing + totals.notNumbers + erased + possiblyErased;
   const value = {

@@ -8,7 +8,7 @@ import { createExportAdmission } from "./export-admission.ts";
 import { findKeptSince } from "./kept-since.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
-import { waitForStoring } from "./wait-for-storing.ts";
+import { createWaitForStoring } from "./wait-for-storing.ts";
 
 /** Reads stored events: search, export, aggregation, overview, and the journey of an event (../journey). */
 export function searchFeature(context: ServerContext): FeatureParts {
@@ -28,7 +28,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     schema,
     semaphore,
     admitExport: createExportAdmission(exports, tenantsOnly),
-    waitForStoring: (signal) => waitForStoring(context, signal),
+    waitForStoring: createWaitForStoring(context),
     mayHaveErased: (signal) => hasErasedItems(exportDatabase, signal),
     keptSince: (visibility, signal) => findKeptSince(retention, visibility, signal),
     budgetMs: config.search.partialBudgetMs,

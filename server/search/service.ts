@@ -4,7 +4,6 @@ import { PREVIEW_BYTES } from "#core/search/preview.ts";
 import { type EventKey } from "#core/store/lookup.ts";
 import { type ScanQuery } from "#core/store/search.ts";
 import { type EventReader } from "#core/store/store.ts";
-import { seesAllEvents } from "#core/tenants/visibility.ts";
 import { type GetEventRequest, type SearchService } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type ServerContext } from "../context.ts";
@@ -112,10 +111,10 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       fields.throwIfInvalid();
       const { signal } = context;
       try {
+        const waits = request.waitForStoring && request.pageToken === "";
+        const storingBehind = waits && !(await options.waitForStoring(signal));
         using turns = await admitExport(viewer.share, workOf(context), signal);
-        // The backlog would tell a restricted reader about events that it may not see.
-        const waits = request.waitForStoring && request.pageToken === "" && seesAllEvents(viewer.visibility);
-        if (waits && !(await options.waitForStoring(signal))) yield { storingBehind: true };
+        if (storingBehind) yield { storingBehind };
         const budgetMs = request.allowPartial ? options.budgetMs : undefined;
         const read = (rest: ScanQuery) => turns.inTurn(exportStore.export({ ...rest, budgetMs }, signal));
         yield* exportMessages(read, query, viewer, wantsJson(context));

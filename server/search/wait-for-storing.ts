@@ -1,41 +1,119 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { Code, type ConnectError } from "@connectrpc/connect";
 import { EventLogError } from "#event-log/errors.ts";
-import { listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
+import { type Admin } from "#event-log/log.ts";
+import { type Checkpoint, listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import { type ServerContext } from "../context.ts";
-import { abortable } from "../http/deadlines.ts";
+import { onAbort } from "../rpc/call.ts";
+import { toConnectError } from "../rpc/errors.ts";
+
+// All waiting calls of a server share one poll. A call's target is the log's end in the first round that begins after the call
+// has arrived, so it includes every event that was accepted before the call. The call is done in the first round in which the
+// checkpoints have reached its target, whatever the log has gained since.
 
 const MAX_WAIT_MS = 5_000;
+/** A tenant's limit on concurrent searches keeps it from taking all of these. */
+const MAX_WAITING = 1_000;
 /** Storing usually takes a few milliseconds, so the pauses start short and double. */
 const FIRST_POLL_MS = 4;
 const MAX_POLL_MS = 200;
 
-/** Waits until the checkpoints pass the log's current end. Returns false after five seconds, or if the log is unavailable. */
-export async function waitForStoring(context: ServerContext, signal: AbortSignal): Promise<boolean> {
-  const [{ admin }, { group, topic }] = [context.eventLog, context.persist];
-  const timeout = AbortSignal.timeout(MAX_WAIT_MS);
-  const limit = AbortSignal.any([signal, timeout]);
+/**
+ * Waits until the events that have been accepted so far are stored. Resolves to false after five seconds, or if the log is
+ * unavailable.
+ *
+ * @throws ConnectError STREAM_CAPACITY if too many calls are waiting.
+ */
+export type WaitForStoring = (signal: AbortSignal) => Promise<boolean>;
 
-  async function poll(): Promise<true> {
-    let committed: ReadonlyMap<number, bigint> | undefined;
-    for (let targets, pauseMs = FIRST_POLL_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_POLL_MS)) {
-      // The checkpoints are read first, because a checkpoint past the log's end would seem to belong to another log.
-      const checkpoints = await listCheckpoints(context.adminDatabase, group);
-      const ranges = await admin.logRanges(topic);
-      targets ??= ranges;
-      const isStored = [...targets].every(([partition, target]) => {
-        const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
-        const next = resumeOffset(checkpoint, ranges.get(partition) ?? target, committed?.get(partition));
-        return next !== undefined && next >= target.end;
-      });
-      if (isStored) return true;
-      // They count only for a partition without a checkpoint, so most calls can do without them.
-      committed ??= await admin.committedOffsets(group, topic);
-      await sleep(pauseMs, undefined, { signal: limit });
-    }
+/** The first offset and the end of each partition. */
+type LogRanges = Awaited<ReturnType<Admin["logRanges"]>>;
+
+interface Waiter extends PromiseWithResolvers<true> {
+  target?: LogRanges;
+  /** The group's offsets in the log. They count only for a partition without a checkpoint, so most calls do without them. */
+  committed?: ReadonlyMap<number, bigint>;
+  pauseMs: number;
+}
+
+/** Creates a server's wait. */
+export function createWaitForStoring(context: ServerContext): WaitForStoring {
+  const { group, topic } = context.persist;
+  /** In the order of their arrival. */
+  const waiters = new Set<Waiter>();
+  let isPolling = false;
+
+  function hasReached(
+    { target, committed }: Waiter,
+    checkpoints: readonly Checkpoint[],
+    ranges: LogRanges,
+  ): boolean {
+    return [...target!].every(([partition, wanted]) => {
+      const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
+      const next = resumeOffset(checkpoint, ranges.get(partition) ?? wanted, committed?.get(partition));
+      return next !== undefined && next >= wanted.end;
+    });
   }
 
-  return abortable(poll(), limit).catch((error: unknown) => {
-    if (timeout.aborted || error instanceof EventLogError) return false;
-    throw error;
+  /** Resolves the waiters whose events are stored, and pauses if any of the others must go on waiting. */
+  async function pollOnce(round: readonly Waiter[]): Promise<void> {
+    const { admin } = context.eventLog;
+    // The checkpoints are read first, because a checkpoint past the log's end would seem to belong to another log.
+    const checkpoints = await listCheckpoints(context.adminDatabase, group);
+    const ranges = await admin.logRanges(topic);
+    for (const waiter of round) {
+      waiter.target ??= ranges;
+      if (!hasReached(waiter, checkpoints, ranges)) continue;
+      waiters.delete(waiter);
+      waiter.resolve(true);
+    }
+    const remaining = round.filter((waiter) => waiters.has(waiter));
+    if (remaining.length === 0) return;
+    if (remaining.some(({ committed }) => committed === undefined)) {
+      const committed = await admin.committedOffsets(group, topic);
+      for (const waiter of remaining) waiter.committed = committed;
+    }
+    await sleep(remaining[0]!.pauseMs);
+    for (const waiter of remaining) waiter.pauseMs = Math.min(2 * waiter.pauseMs, MAX_POLL_MS);
+  }
+
+  async function poll(): Promise<void> {
+    isPolling = true;
+    while (waiters.size > 0) {
+      const round = [...waiters];
+      try {
+        await pollOnce(round);
+      } catch (error) {
+        for (const waiter of round) if (waiters.delete(waiter)) waiter.reject(error);
+      }
+    }
+    isPolling = false;
+  }
+
+  return async (signal) => {
+    if (waiters.size >= MAX_WAITING) throw tooManyWaiting();
+    const waiter: Waiter = { ...Promise.withResolvers<true>(), pauseMs: FIRST_POLL_MS };
+    waiters.add(waiter);
+    if (!isPolling) void poll();
+    const timeout = AbortSignal.timeout(MAX_WAIT_MS);
+    const limit = AbortSignal.any([signal, timeout]);
+    onAbort(limit, () => waiter.reject(limit.reason));
+    try {
+      return await waiter.promise;
+    } catch (error) {
+      if (timeout.aborted || error instanceof EventLogError) return false;
+      throw error;
+    } finally {
+      waiters.delete(waiter);
+    }
+  };
+}
+
+function tooManyWaiting(): ConnectError {
+  return toConnectError({
+    code: Code.Unavailable,
+    reason: "STREAM_CAPACITY",
+    message: "Too many exports and aggregations are waiting for accepted events to be stored. Retry later.",
+    retryAfterMs: MAX_WAIT_MS,
   });
 }

@@ -177,7 +177,7 @@ test("a sum is incomplete while accepted events are not stored", async () => {
     ]);
     expect(stats).toMatchObject({ sum: "10", complete: false, storingBehind: true });
     expect(printed.stdout).toMatch(/No events match[^]*may not be stored yet/);
-    expect(restricted).toMatchObject({ complete: true, storingBehind: false });
+    expect(restricted).toMatchObject({ complete: false, storingBehind: true });
   } finally {
     await admin.consumers.resumeConsumer({ name, wait: { seconds: 30n } });
   }

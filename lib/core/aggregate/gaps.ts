@@ -22,9 +22,16 @@ export function needsErasable({ groupings, fields }: AggregatePlan): boolean {
   return fields.length > 0 || groupings.some((each) => each.kind !== "period" && !survivesErasure(each));
 }
 
-/** The start that a filter states, in `time` or else in `receive_time`, in microseconds since 1970. */
-export function statedStartOf({ filter, now }: SearchQuery): bigint | undefined {
-  return filter && (timeBounds(filter, now).from ?? timeBounds(filter, now, "receive_time").from);
+/**
+ * The earliest time that a filter expressly asks for, in `time` or else in `receive_time`, in microseconds since 1970. That is
+ * its start or, if it states only an end, the last moment before that end.
+ */
+export function earliestStatedTime({ filter, now }: SearchQuery): bigint | undefined {
+  if (filter === undefined) return undefined;
+  const time = timeBounds(filter, now);
+  const receiveTime = timeBounds(filter, now, "receive_time");
+  const end = time.before ?? receiveTime.before;
+  return time.from ?? receiveTime.from ?? (end === undefined ? undefined : end - 1n);
 }
 
 function isKeptCondition(filter: Filter): boolean {

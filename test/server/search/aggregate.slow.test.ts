@@ -293,7 +293,7 @@ describe("after an erasure", () => {
   );
 });
 
-test("retention makes a result incomplete only if the filter starts before what it has removed", async () => {
+test("retention makes a result incomplete only if the filter starts or ends before what it has removed", async () => {
   const keptSince = async (caller: Clients, start: string) => {
     const result = await aggregate(caller, { filter: `source = shop ${start && `time >= "${start}"`}` });
     expect(result.complete).toBe(result.keptSince === undefined);
@@ -327,6 +327,11 @@ test("retention makes a result incomplete only if the filter starts before what 
     code: 4,
     stdout: expect.stringContaining(`events from before ${new Date(ofTenant!).toISOString()}`) as string,
   });
+  for (const caller of [site.operator, site.acme]) {
+    const until = (time: string) => aggregate(caller, { filter: `source = shop time < "${time}"` });
+    expect(await until(daysAgo(51))).toMatchObject({ complete: false, keptSince: expect.anything() });
+    expect(await until(daysAgo(6))).toMatchObject({ complete: true });
+  }
   for (const caller of [site.operator, site.acme])
     for (const start of ["", daysAgo(6)]) expect(await keptSince(caller, start)).toBeUndefined();
 });

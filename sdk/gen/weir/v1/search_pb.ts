@@ -467,7 +467,7 @@ export type ExportEventsRequest = Message<"weir.v1.ExportEventsRequest"> & {
 
   /**
    * Waits up to five seconds until the events that were accepted before this call are stored, and otherwise reports
-   * storing_behind. This field is ignored if page_token is set, or if the caller may not read every event.
+   * storing_behind. This field is ignored if page_token is set.
    *
    * @generated from field: bool wait_for_storing = 5;
    */
@@ -740,8 +740,8 @@ export type AggregateResult = Message<"weir.v1.AggregateResult"> & {
   timeZone: string;
 
   /**
-   * True if events that were accepted before the call may not have been stored yet. Always false for a caller who may
-   * not read every event.
+   * True if events that were accepted before the call may not have been stored yet. They may be any events, also those
+   * that the caller cannot read.
    *
    * @generated from field: bool storing_behind = 11;
    */
@@ -755,7 +755,7 @@ export type AggregateResult = Message<"weir.v1.AggregateResult"> & {
   possiblyErased: bigint;
 
   /**
-   * Set if the filter states a start before this time, and retention has removed events from before it. A caller who
+   * Set if the filter starts or ends before this time, and retention has removed events from before it. A caller who
    * may not read every event gets the start of the retention period, whether or not there were older events.
    *
    * @generated from field: google.protobuf.Timestamp kept_since = 13;
