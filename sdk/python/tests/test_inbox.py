@@ -22,7 +22,7 @@ import weir
 from weir._inbox import own_marks
 
 Connection = psycopg.Connection[TupleRow]
-URL = os.environ.get("DATABASE_URL", "")
+URL = os.environ["DATABASE_URL"]
 MARK_IN_SQL = "select weir.mark_handled('billing', %s, %s, %s)"
 ASYNC_DRIVERS = ["psycopg", "asyncpg"]
 
