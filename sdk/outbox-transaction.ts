@@ -125,15 +125,17 @@ function runInLibrary(
   const requireAny = (...members: string[]): void => {
     if (!members.some((member) => member in tx)) throw unknownTransaction(caller);
   };
+  // The proxy of @nestjs-cls/transactional reads members from the current transaction, but `in` sees the pool behind it.
+  const has = (member: string): boolean => Reflect.get(tx, member) !== undefined;
   if (Object(tx) !== tx) throw unknownTransaction(caller);
   const advice = adviceForUnadapted(tx);
   if (advice) throw new TypeError(`${caller} cannot use ${advice}`);
   if (isPrisma8(tx)) {
-    rejectPool(!("invalidated" in tx), "the argument of db.transaction()");
+    rejectPool(!has("invalidated"), "the argument of db.transaction()");
     return runInPrisma8(tx, { text, values });
   }
   if ("$queryRawUnsafe" in tx) {
-    rejectPool("$connect" in tx, "the argument of prisma.$transaction()");
+    rejectPool(has("$connect"), "the argument of prisma.$transaction()");
     return tx.$queryRawUnsafe(text, ...values);
   }
   if ("executeQuery" in tx) {
@@ -149,13 +151,13 @@ function runInLibrary(
   }
   if ("unsafe" in tx) {
     requireAny("savepoint", "begin");
-    rejectPool(!("savepoint" in tx), "the argument of sql.begin()");
+    rejectPool(!has("savepoint"), "the argument of sql.begin()");
     return tx.unsafe(text, values as never[]);
   }
   if ("execute" in tx) {
     requireAny("$with");
     rejectUnusableDrizzle(tx, caller);
-    rejectPool(!("rollback" in tx), "the argument of db.transaction()");
+    rejectPool(!has("rollback"), "the argument of db.transaction()");
     return tx.execute({ getSQL: () => ({ toQuery: () => ({ sql: text, params: values }) }) } as never);
   }
   if (typeof tx.query !== "function") throw unknownTransaction(caller);
@@ -165,7 +167,7 @@ function runInLibrary(
     rejectPool(runner?.isTransactionActive !== true, "the argument of dataSource.transaction()");
     return tx.query(text, values);
   }
-  rejectPool("idleCount" in tx, "the client on which you ran BEGIN");
+  rejectPool(has("idleCount"), "the client on which you ran BEGIN");
   return undefined;
 }
 

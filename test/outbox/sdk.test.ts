@@ -165,6 +165,30 @@ describe.each(Object.entries(LIBRARIES))("with %s", (consumer, connect) => {
     });
   });
 
+  it("takes a proxy of the pool that reads from the current transaction, and rejects it outside one", async () => {
+    const pool = library.pools[0] as Transaction;
+    let current = pool;
+    // @nestjs-cls/transactional makes its transaction proxy in this way.
+    const proxy = new Proxy(pool, {
+      get(_, name) {
+        const member: unknown = Reflect.get(current, name);
+        return typeof member === "function" ? member.bind(current) : member;
+      },
+    });
+    await expect(outbox.record(proxy, EVENT)).rejects.toThrow("not a pool");
+    const undone = library.transaction(async (tx) => {
+      current = tx;
+      await outbox.record(proxy, { ...EVENT, id: "undone" });
+      throw new Error("Roll back");
+    });
+    await expect(undone).rejects.toThrow("Roll back");
+    await library.transaction((tx) => {
+      current = tx;
+      return outbox.record(proxy, EVENT);
+    });
+    expect(await pending()).toMatchObject([ROW]);
+  });
+
   it("rejects the pool, also while a transaction is open", async () => {
     await library.transaction(async () => {
       for (const pool of library.pools)
