@@ -65,14 +65,19 @@ function withAnyIndex(text: string): string {
   return text.replaceAll(/\[\d+\]/g, "[*]");
 }
 
-/** Names the keys that the schema lacks, in JSON that is already encoded and otherwise fits. */
+/** Names the keys that the schema lacks or ignores, in JSON that is already encoded and otherwise fits. Never throws. */
 export function unknownFieldsError({ type, dataJson }: Content, options: SchemaOptions): string | undefined {
   const schema = schemaOf(type, options);
   if (schema === undefined || dataJson === undefined) return undefined;
-  const paths =
-    "~standard" in schema
-      ? withoutUnknownFields(schema, dataJson).paths
-      : unknownMembersOf(schema, dataJson, options.registry);
+  let paths: readonly string[];
+  try {
+    paths =
+      "~standard" in schema
+        ? withoutUnknownFields(schema, dataJson).paths
+        : unknownMembersOf(schema, dataJson, options.registry);
+  } catch (error) {
+    return `The data of "${type}" does not fit its schema. ${(error as Error).message}`;
+  }
   if (paths.length === 0) return undefined;
   return `The data of "${type}" has keys that its schema lacks: ${summarize(paths, ", ")}. To leave them out, pass schemas to cloudEvent.`;
 }

@@ -1,27 +1,35 @@
 import { findLargeNumbers, parseKeepingDigits } from "./integers.ts";
-import { childPath, classOf } from "./path.ts";
+import { hasAllOf } from "./outputs.ts";
+import { createProbe, type Probe } from "./probe.ts";
 import type { StandardSchema } from "./schema.ts";
+import { shapeOf } from "./shapes/read.ts";
 import { readStandard } from "./standard.ts";
-import type { Container } from "./walk.ts";
+import { declarationOf, findSuspects, type Suspect } from "./suspects.ts";
 
-// A Standard Schema does not list its fields, and its output cannot be sent, because readers would transform it again.
-// So the validator is asked which keys make no difference to its output.
+// A validator's output cannot be sent, because readers would transform it again. So the SDK sends the input, and decides
+// about each key by what the schema claims of it, and by whether the key makes a difference to the validator's output:
+//
+//   Claim                                    The validator reads it   The validator ignores it
+//   declared                                 sent                     sent
+//   declared, but after a preprocess         sent                     left out, since the preprocess has dropped it
+//   undeclared                               sent                     left out
+//   disputed by a union, or merely allowed   sent                     refused, since it may be a field or a secret
 
-/** Each path costs a validation. */
-const MAX_PATHS = 1_000;
-/** A field rejects this value or reads it differently, which tells a field that has its default from an unknown key. */
-const UNEXPECTED = [{}];
+/** Each group of suspects costs a validation. */
+const MAX_GROUPS = 1_000;
+/** Beyond this many paths, the suspects that share a declaration are tested together, as the keys of one record are. */
+const MAX_PATHS_PER_DECLARATION = 50;
 
-/** A key that the validator's output lacks at the same place. All the items of a list share one `path`. */
-interface Suspect {
-  readonly parent: Container;
-  readonly key: string;
-  readonly path: string;
-}
+const REFUSALS: Readonly<Partial<Record<Suspect["claim"], string>>> = {
+  disputed:
+    "one branch of a union has this field, but the validator takes another branch, which ignores it. To send the field, put the wider branch first. Otherwise remove it from the data.",
+  allowed:
+    "the schema ignores this key, but does not show whether it is a field. To send it, declare it with a type. Otherwise remove it from the data.",
+};
 
 /**
- * Returns JSON text without the keys that the schema ignores, and the paths of those keys. Throws an Error if the text
- * does not fit the schema.
+ * Returns JSON text without the keys that the schema lacks, and the paths of those keys. Throws an Error if the text
+ * does not fit the schema, or if it has a key that can be neither sent nor left out safely.
  */
 export function withoutUnknownFields(
   schema: StandardSchema,
@@ -33,82 +41,62 @@ export function withoutUnknownFields(
   const output = read(text);
   // The validator may have changed its own copy. A rounded integer would change every output, and so hide the unknown keys.
   const input: unknown = hasLargeNumbers ? parseKeepingDigits(text) : JSON.parse(text);
+  if (hasAllOf(output, input)) return { text, paths: [] };
+
+  const probe = createProbe(text, input, output, read);
   const paths = new Set<string>();
-  let remaining = text;
-
-  /** Returns the text in which the suspects have this value, or undefined if that changes the output. */
-  function tryValue(suspects: readonly Suspect[], value: unknown): string | undefined {
-    for (const { parent, key } of suspects) parent[key] = value;
-    try {
-      const json = JSON.stringify(input);
-      const changed = read(json);
-      return isSame(output, changed, output) || isSame(output, changed, read(text)) ? json : undefined;
-    } catch {
-      return undefined;
-    }
-  }
-  function remove(suspects: readonly Suspect[]): boolean {
-    const values = suspects.map(({ parent, key }) => parent[key]);
-    const without = tryValue(suspects, UNEXPECTED) && tryValue(suspects, undefined);
-    const isUnknown = without !== undefined;
-    if (isUnknown) remaining = without;
-    for (const [at, { parent, key, path }] of suspects.entries())
-      if (isUnknown) paths.add(path);
-      else parent[key] = values[at];
-    return isUnknown;
-  }
-
-  let suspects = findSuspects(input, output, "data", []);
-  while (suspects.length > 0 && !remove(suspects)) {
-    const byPath = new Map<string, Suspect[]>();
-    for (const each of suspects) if (!byPath.get(each.path)?.push(each)) byPath.set(each.path, [each]);
-    if (byPath.size > MAX_PATHS)
-      throw new Error(
-        `data: the schema transforms more than ${MAX_PATHS} keys, which is too many to find the unknown ones. Publish with a schema that lacks the transform.`,
-      );
-    suspects = [];
+  const candidates = { certain: [shapeOf(schema)], possible: [], isPreprocessed: false };
+  let suspects = findSuspects(input, { path: "data", output, candidates });
+  while (suspects.length > 0) {
+    const kept = removeIgnored(suspects, probe, paths);
     // A field that a transform has renamed can have unknown keys of its own.
-    for (const group of byPath.values())
-      if (!remove(group))
-        for (const { parent, key, path } of group) findSuspects(parent[key], undefined, path, suspects);
+    suspects = kept.flatMap((suspect) => findSuspects(suspect.value, suspect));
   }
-  return { text: remaining, paths: [...paths] };
-}
-
-function findSuspects(input: unknown, output: unknown, path: string, found: Suspect[]): Suspect[] {
-  if (!isObject(input)) return found;
-  const kept = isObject(output) ? output : {};
-  if (Array.isArray(input))
-    for (const [index, item] of input.entries()) findSuspects(item, kept[index], `${path}[*]`, found);
-  else
-    for (const key of Object.keys(input))
-      if (!Object.hasOwn(kept, key)) found.push({ parent: input, key, path: childPath(path, key) });
-      else if (isObject(input[key])) findSuspects(input[key], kept[key], childPath(path, key), found);
-  return found;
+  return { text: probe.remainingText(), paths: [...paths] };
 }
 
 /**
- * Whether `changed` equals `first`, apart from the values that differ in `again`, a later output for the same input as
- * `first`. Such a value is a default like the current time or a random id.
+ * Removes the suspects that the validator ignores, adds their paths to `paths`, and returns the other suspects. Throws an
+ * Error if an ignored one may be a field.
  */
-function isSame(first: unknown, changed: unknown, again: unknown, seen = new Set<unknown>()): boolean {
-  // JSON.stringify writes -0 as 0, which Object.is alone would take for a change.
-  if (first === changed || Object.is(first, changed) || seen.has(first)) return true;
-  if (!isObject(first) || !isObject(changed)) return !Object.is(first, again);
-  seen.add(first);
-  const [a, b, c] = [membersOf(first), membersOf(changed), membersOf(Object(again) as Container)];
-  const keys = Object.keys(a);
-  return keys.length === Object.keys(b).length && keys.every((key) => isSame(a[key], b[key], c[key], seen));
+function removeIgnored(suspects: readonly Suspect[], probe: Probe, paths: Set<string>): readonly Suspect[] {
+  function remove(group: readonly Suspect[]): boolean {
+    if (!probe.removeIfIgnored(group)) return false;
+    for (const { claim, path } of group) {
+      const refusal = REFUSALS[claim];
+      if (refusal !== undefined) throw new Error(`${path}: ${refusal}`);
+      paths.add(path);
+    }
+    return true;
+  }
+
+  // Usually all the undeclared keys are ignored, so one test settles them.
+  const undeclared = suspects.filter(({ claim }) => claim === "undeclared");
+  const remaining =
+    undeclared.length > 0 && remove(undeclared)
+      ? suspects.filter(({ claim }) => claim !== "undeclared")
+      : suspects;
+  if (remaining.length === 0) return remaining;
+
+  const groups = groupsToTest(remaining, probe);
+  if (groups.length > MAX_GROUPS)
+    throw new Error(
+      `data: the schema transforms more than ${MAX_GROUPS} keys that it does not declare, which is too many to find the unknown ones. Declare them, for example as a record of numbers.`,
+    );
+  const removed = new Set(groups.filter(remove).flat());
+  return remaining.filter((suspect) => !removed.has(suspect));
 }
 
-function membersOf(value: Container): Container {
-  if (typeof value["toJSON"] === "function") return { json: value["toJSON"]() };
-  if (value.constructor === Object) return value;
-  return ["Map", "Set"].includes(classOf(value))
-    ? { items: Array.from(value as unknown as Set<unknown>) }
-    : value;
-}
-
-function isObject(value: unknown): value is Container {
-  return typeof value === "object" && value !== null;
+/** Groups the suspects by path, and spares a large record one test for each of its keys. */
+function groupsToTest(suspects: readonly Suspect[], probe: Probe): Suspect[][] {
+  const groups: Suspect[][] = [];
+  for (const [declaration, alike] of Map.groupBy(suspects, declarationOf)) {
+    const byPath = [...Map.groupBy(alike, ({ path }) => path).values()];
+    if (declaration === undefined) {
+      const copied = probe.findCopied(byPath);
+      for (const group of byPath) if (!copied.has(group)) groups.push(group);
+    } else if (byPath.length > MAX_PATHS_PER_DECLARATION) groups.push(alike);
+    else groups.push(...byPath);
+  }
+  return groups;
 }

@@ -104,6 +104,7 @@ function fieldsOf(schema: DescMessage): ReadonlyMap<string, DescField> {
   return fieldsByName.get(schema)!;
 }
 
-function isContainer(json: unknown): json is Container {
+/** Whether a value is an object or an array. */
+export function isContainer(json: unknown): json is Container {
   return typeof json === "object" && json !== null;
 }

@@ -17,7 +17,7 @@ import { installPackedSdk, JEST, type PackedSdk, type ScratchProject } from "../
 import { untilConsuming } from "../support/sdk/running-consumer.ts";
 
 /** The size limit, in gzipped bytes, for a page that publishes and searches. Most of it is protobuf-es and Connect. */
-const BROWSER_BUDGET = 74_000;
+const BROWSER_BUDGET = 79_000;
 
 const guideBlocks = (language: string): string[] =>
   blocksOf("docs/guides/testing.md").flatMap((block) => (block.language === language ? [block.text] : []));
@@ -184,7 +184,7 @@ test("a customer's TypeScript type-checks against the package, for Node.js and b
   });
 }, 120_000);
 
-test("a browser loads at most 74 KB for publishing and searching", async () => {
+test("a browser loads at most 79 KB for publishing and searching", async () => {
   project.write("browser.ts", BROWSER_PAGE);
   const built = await build({
     root: project.folder,

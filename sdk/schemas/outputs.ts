@@ -1,0 +1,55 @@
+import { classOf } from "./path.ts";
+import { type Container, isContainer } from "./walk.ts";
+
+// Inspects a validator's outputs, in which a transform may have put any value, such as a Date, a Map or a cycle.
+
+/** Whether an output has every member of its JSON input at the same place, and with the same value. */
+export function hasAllOf(output: unknown, input: unknown): boolean {
+  if (output === input) return true;
+  if (!isContainer(input) || !isContainer(output)) return false;
+  if (Array.isArray(input)) return input.every((item, index) => hasAllOf(output[index], item));
+  for (const key of Object.keys(input))
+    if (!Object.hasOwn(output, key) || !hasAllOf(output[key], input[key])) return false;
+  return true;
+}
+
+/**
+ * Whether `changed` equals `first`, apart from the values that differ in `again`, a later output for the same input as
+ * `first`. Such a value is a default like the current time or a random id.
+ */
+export function isSame(
+  first: unknown,
+  changed: unknown,
+  again: unknown,
+  seen: Set<unknown> = new Set(),
+): boolean {
+  // JSON.stringify writes -0 as 0, which Object.is alone would take for a change.
+  if (first === changed || Object.is(first, changed) || seen.has(first)) return true;
+  if (!isContainer(first) || !isContainer(changed)) return !Object.is(first, again);
+  seen.add(first);
+  const firstMembers = membersOf(first);
+  const changedMembers = membersOf(changed);
+  const laterMembers = membersOf(Object(again) as Container);
+  const keys = Object.keys(firstMembers);
+  return (
+    keys.length === Object.keys(changedMembers).length &&
+    keys.every((key) => isSame(firstMembers[key], changedMembers[key], laterMembers[key], seen))
+  );
+}
+
+/** The strings in an output, at any depth. */
+export function stringsIn(output: unknown): string[] {
+  // A Set visits what is added during the loop, and each value once.
+  const values = new Set([output]);
+  for (const value of values)
+    if (isContainer(value)) for (const member of Object.values(membersOf(value))) values.add(member);
+  return [...values].filter((value) => typeof value === "string");
+}
+
+function membersOf(value: Container): Container {
+  if (typeof value["toJSON"] === "function") return { json: value["toJSON"]() };
+  if (value.constructor === Object) return value;
+  return ["Map", "Set"].includes(classOf(value))
+    ? { items: Array.from(value as unknown as Set<unknown>) }
+    : value;
+}

@@ -1,0 +1,100 @@
+import type { StandardSchema } from "../schema.ts";
+import {
+  ANY,
+  cached,
+  literalOf,
+  NEVER,
+  objectOf,
+  orLiteral,
+  pipeOf,
+  readOrAny,
+  scalarOf,
+  type Shape,
+} from "./shape.ts";
+
+/** The members of all types of Valibot's schemas. Each type has only a few of them. */
+export interface ValibotSchema extends StandardSchema {
+  /** "schema", or for another step of a pipe a kind such as "transformation". */
+  readonly kind: string;
+  readonly type: string;
+  readonly pipe?: readonly ValibotSchema[];
+  readonly literal: unknown;
+  readonly entries: Readonly<Record<string, ValibotSchema>>;
+  readonly value: ValibotSchema;
+  readonly item: ValibotSchema;
+  readonly items: readonly ValibotSchema[];
+  readonly rest?: ValibotSchema;
+  /** Schemas, or the values of an enum or a picklist. */
+  readonly options: readonly ValibotSchema[];
+  readonly wrapped: ValibotSchema;
+  getter(input: unknown): ValibotSchema;
+}
+
+/** Reads the structure of a schema of Valibot. */
+export const shapeOfValibot: (schema: ValibotSchema) => Shape = cached((schema) => {
+  const stages = schema.pipe?.filter(({ kind }) => kind === "schema").map(shapeOfValibot);
+  const shape = stages?.reduce(pipeOf) ?? read(schema);
+  return "fallback" in schema ? { kind: "fallback", inner: shape } : shape;
+});
+
+function read(schema: ValibotSchema): Shape {
+  const rest = schema.rest && shapeOfValibot(schema.rest);
+  switch (schema.type) {
+    case "string":
+    case "number":
+    case "boolean":
+      return scalarOf(schema.type);
+    case "null":
+      return literalOf(null);
+    case "undefined":
+    case "void":
+      return literalOf(undefined);
+    case "never":
+    case "date":
+    case "bigint":
+      return NEVER;
+    case "literal":
+      return literalOf(schema.literal);
+    case "enum":
+    case "picklist":
+      return literalOf(...schema.options);
+    case "object":
+    case "strict_object":
+    case "object_with_rest":
+      return objectOf(Object.entries(schema.entries), shapeOfValibot, rest);
+    case "loose_object":
+      return objectOf(Object.entries(schema.entries), shapeOfValibot, ANY);
+    case "record":
+      return objectOf([], shapeOfValibot, shapeOfValibot(schema.value));
+    case "array":
+      return { kind: "array", items: [], rest: shapeOfValibot(schema.item) };
+    case "tuple":
+    case "strict_tuple":
+    case "tuple_with_rest":
+      return { kind: "array", items: schema.items.map(shapeOfValibot), rest };
+    case "loose_tuple":
+      return { kind: "array", items: schema.items.map(shapeOfValibot), rest: ANY };
+    case "union":
+    case "variant":
+      return { kind: "union", branches: schema.options.map(shapeOfValibot), validators: schema.options };
+    case "intersect":
+      return { kind: "intersection", parts: schema.options.map(shapeOfValibot) };
+    case "optional":
+    case "exact_optional":
+    case "undefinedable":
+      return orLiteral(shapeOfValibot(schema.wrapped), undefined);
+    case "nullable":
+      return orLiteral(shapeOfValibot(schema.wrapped), null);
+    case "nullish":
+      return orLiteral(shapeOfValibot(schema.wrapped), null, undefined);
+    case "non_optional":
+    case "non_nullable":
+    case "non_nullish":
+      return shapeOfValibot(schema.wrapped);
+    case "lazy":
+      // The getter may choose a schema by the value.
+      return { kind: "deferred", resolve: (value) => readOrAny(() => shapeOfValibot(schema.getter(value))) };
+    default:
+      return ANY;
+  }
+}

@@ -1,0 +1,85 @@
+import { hasAllOf } from "./outputs.ts";
+import { childPath } from "./path.ts";
+import type { Place } from "./probe.ts";
+import { type Candidates, candidatesOf, type Claim, claimOn, leavesOf } from "./shapes/candidates.ts";
+import { mayAccept } from "./shapes/fit.ts";
+import { ANY, type Shape } from "./shapes/shape.ts";
+import { isContainer } from "./walk.ts";
+
+/** Only a shape that accepts every value accepts this one. */
+const NO_JSON_VALUE = Symbol();
+const NO_CANDIDATES: Candidates = { certain: [], possible: [], isPreprocessed: false };
+
+/** What is known of a value in the input. */
+interface Context {
+  /** All the items of a list share one path. */
+  readonly path: string;
+  /** What the validator's output has at the same place. */
+  readonly output: unknown;
+  readonly candidates: Candidates;
+}
+
+/** A key of which only further validations can tell whether to send it. */
+export interface Suspect extends Place, Context {
+  readonly claim: Claim;
+}
+
+/** Finds the suspects in a part of the input. It does not look inside their values. */
+export function findSuspects(root: unknown, rootContext: Context): Suspect[] {
+  const suspects: Suspect[] = [];
+
+  function visit(value: unknown, context: Context): void {
+    if (!isContainer(value)) return;
+    const leaves = leavesOf(context.candidates, value);
+    const output = isContainer(context.output) ? context.output : {};
+    if (Array.isArray(value)) {
+      const path = `${context.path}[*]`;
+      for (const [index, item] of value.entries())
+        if (isContainer(item))
+          visit(item, { path, output: output[index], candidates: candidatesOf(leaves, index) });
+      return;
+    }
+    for (const key of Object.keys(value)) {
+      const member = value[key];
+      const isInOutput = Object.hasOwn(output, key);
+      // The value must match too, because a transform can add a key that happens to have the name of an unknown one.
+      if (isInOutput && output[key] === member) continue;
+      const claim = claimOn(leaves, key);
+      const memberOutput = isInOutput ? output[key] : undefined;
+      if (claim === "undeclared" && hasAllOf(memberOutput, member)) continue;
+      const path = childPath(context.path, key);
+      const candidates =
+        claim === "undeclared" ? candidatesOfUndeclared(context, leaves) : candidatesOf(leaves, key);
+      const isSent = claim !== "undeclared" && (isInOutput || isSurelyDeclared(claim, candidates));
+      if (isSent) visit(member, { path, output: memberOutput, candidates });
+      else
+        suspects.push({ parent: value, key, value: member, claim, path, output: memberOutput, candidates });
+    }
+  }
+
+  visit(root, rootContext);
+  return suspects;
+}
+
+/** The shape of a suspect's value, if a branch of the schema gives it one. */
+export function declarationOf({ claim, candidates }: Suspect): Shape | undefined {
+  return claim === "undeclared" ? undefined : shapesOf(candidates).find((shape) => shape !== ANY);
+}
+
+function isSurelyDeclared(claim: Claim, candidates: Candidates): boolean {
+  if (claim !== "declared") return false;
+  if (!candidates.isPreprocessed) return true;
+  // A preprocess may drop the key. A test cannot show that if the field takes any value, as it does with a `catch`.
+  return shapesOf(candidates).some((shape) => mayAccept(shape, NO_JSON_VALUE, 0, true));
+}
+
+/** If a preprocess reads an undeclared key, it may unwrap that key's value, as in `(body) => body.payload`. */
+function candidatesOfUndeclared(parent: Context, { isPreprocessed }: Candidates): Candidates {
+  return isPreprocessed
+    ? { certain: [], possible: shapesOf(parent.candidates), isPreprocessed }
+    : NO_CANDIDATES;
+}
+
+function shapesOf({ certain, possible }: Candidates): Shape[] {
+  return [...certain, ...possible];
+}
