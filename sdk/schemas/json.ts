@@ -1,5 +1,6 @@
 import { integerToJson } from "./integers.ts";
 import { childPath, classOf } from "./path.ts";
+import { hasOnlyPrivateState } from "./private-state.ts";
 
 const MAX_NAMED = 10;
 /** `JSON.stringify` can write deeper data than a recursive search could visit. */
@@ -90,6 +91,8 @@ export function lossOf(value: unknown): string | undefined {
   if (name === "Promise") return "a Promise: await it";
   if (name === "Error") return "an Error: send its message";
   if (ArrayBuffer.isView(value)) return "binary: convert it to base64 or an array";
+  if (name === "Object" && hasOnlyPrivateState(value))
+    return `an instance of ${value.constructor.name || "a class"}, whose fields are private: give the class a toJSON method, or convert it to a JSON value`;
   const isOpaque = name !== "Object" && JSON.stringify(value) === "{}";
   return isOpaque ? `an instance of ${name}: convert it to a JSON value` : undefined;
 }

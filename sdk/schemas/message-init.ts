@@ -16,6 +16,7 @@ import {
   isWrapperDesc,
 } from "@bufbuild/protobuf/wkt";
 import { childPath, classOf } from "./path.ts";
+import { hasOnlyPrivateState } from "./private-state.ts";
 
 interface Context {
   readonly losses: string[];
@@ -46,7 +47,7 @@ export function checkInit(schema: DescMessage, init: unknown, path: string, cont
           `${at}: expected { case, value }, where case is ${member.fields.map(({ localName }) => localName).join(" or ")}`,
         );
     } else if (member.fieldKind === "list" || member.fieldKind === "map") {
-      for (const [index, item] of entriesOf(value, member.fieldKind === "list" ? "Array" : "Object", at))
+      for (const [index, item] of itemsOf(value, member.fieldKind === "list" ? "Array" : "Object", at))
         checkValue(member, item, childPath(at, index), context);
     } else {
       checkValue(member, value, at, context);
@@ -96,10 +97,18 @@ function checkValue(
 }
 
 function checkJson(container: unknown, expected: "Array" | "Object", path: string): void {
-  for (const [key, value] of entriesOf(container, expected, path)) {
+  for (const [key, value] of itemsOf(container, expected, path)) {
     if (typeof value === "object" && value !== null)
       checkJson(value, Array.isArray(value) ? "Array" : "Object", childPath(path, key));
   }
+}
+
+/** The entries of a list, a map or a Struct. Unlike the fields of a message, they are not read through getters. */
+function itemsOf(value: unknown, expected: "Array" | "Object", path: string): [PropertyKey, unknown][] {
+  const entries = entriesOf(value, expected, path);
+  if (entries.length === 0 && expected === "Object" && hasOnlyPrivateState(value as object))
+    throw new Error(`${path}: expected a plain object, got an instance of a class whose fields are private`);
+  return entries;
 }
 
 function entriesOf(value: unknown, expected: "Array" | "Object", path: string): [PropertyKey, unknown][] {

@@ -25,6 +25,12 @@ const schemas: EventSchemas = {
   slow: z.string().refine(async () => true),
   big: z.string().transform(BigInt),
 };
+class Money {
+  readonly #cents = 5;
+  get cents(): number {
+    return this.#cents;
+  }
+}
 const BASE = { id: "1", source: "/shop", time: new Date() };
 
 async function publish(type: string, data: unknown) {
@@ -102,6 +108,8 @@ describe("publishing", () => {
     ["data.items: expected Array, got Set", "order", { items: new Set([{}]) }],
     ["data.stock: expected Object, got Map", "order", { stock: new Map() }],
     ["data.replaces.due: expected a Timestamp", "order", { replaces: { due: new Date() } }],
+    ["data.notes.a: expected a plain object", "order", { notes: { a: new Money() } }],
+    ["data.stock: expected a plain object", "order", { stock: new Money() }],
     ["data.notes.a[0]: expected Object, got Date", "order", { notes: { a: [new Date()] } }],
     ["data.payment: expected { case, value }", "order", { payment: { card: "1" } }],
     ["data.payment.value: missing", "order", { payment: { case: "card" } }],
@@ -222,6 +230,58 @@ describe("without a schema", () => {
     await expect(publish("plain", data)).rejects.toThrow(message);
   });
 
+  class Price extends Money {}
+  class Token {
+    readonly #text = "a";
+    reveal(): string {
+      return this.#text;
+    }
+  }
+  const compiledCents = new WeakMap<object, number>();
+  class Compiled {
+    constructor() {
+      compiledCents.set(this, 5);
+    }
+    get cents(): number | undefined {
+      return compiledCents.get(this);
+    }
+  }
+
+  test.each([Money, Price, Token, Compiled])(
+    "an instance with only private fields is rejected: $name",
+    async (Class) => {
+      const loss = `is an instance of ${Class.name}, whose fields are private`;
+      await expect(publish("plain", { total: new Class() })).rejects.toThrow(TypeError);
+      await expect(publish("plain", { all: [new Class()] })).rejects.toThrow(`data.all[0] ${loss}`);
+      await expect(publish("plain", new Class())).rejects.toThrow(`data ${loss}`);
+    },
+  );
+
+  test("an instance is sent if it has toJSON, a public field or no state", async () => {
+    class Written extends Money {
+      toJSON(): number {
+        return this.cents;
+      }
+    }
+    class Account extends Token {
+      readonly id = 1;
+    }
+    class Patch {
+      declare readonly note?: string;
+      get isEmpty(): boolean {
+        return this.note === undefined;
+      }
+      describe(): string {
+        return `${this.#countFields()} changes`;
+      }
+      #countFields(): number {
+        return Object.keys(this).length;
+      }
+    }
+    const data = [new Written(), new Account(), new Patch(), Object.create(null)];
+    expect((await publish("plain", data)).dataJson).toBe('[5,{"id":1},{},{}]');
+  });
+
   test("what JSON would misrepresent is rejected", async () => {
     const shared = { at: new Date(), url: new URL("http://localhost"), none: undefined };
     await publish("lossy", [shared, shared]);
@@ -291,6 +351,15 @@ describe("keys that the schema lacks", () => {
     await expect(createTestClient({ schemas }).publisher().publish(event)).rejects.toMatchObject({
       reason: "SCHEMA_MISMATCH",
       message: expect.stringContaining("data.passwordHash"),
+    });
+  });
+
+  test("make a publisher refuse a message with a field that a union ignores", async () => {
+    const weir = createTestClient({ schemas: { t: z.union([user, user.extend({ name: z.string() })]) } });
+    const event = cloudEvent({ ...BASE, type: "t", data: { id: 1, name: "a" } });
+    await expect(weir.publisher().publish(event)).rejects.toMatchObject({
+      reason: "SCHEMA_MISMATCH",
+      message: expect.stringContaining("put the wider branch first"),
     });
   });
 
