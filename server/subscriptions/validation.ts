@@ -1,5 +1,6 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
 import { allowedFieldsOf } from "#core/filter/field.ts";
+import { isOldSpellingOf } from "#core/filter/text.ts";
 import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { checkSigningSecret } from "#core/subscriptions/signing-secret.ts";
 import { isPush, MAX_DELAY_MS, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
@@ -33,11 +34,12 @@ export interface ReadSubscription {
  * @param before the subscription before an update. Its filters stay valid, even if they would be rejected as new ones.
  */
 export function readSubscription(
-  message: Subscription,
+  given: Subscription,
   outbound: Outbound,
   fields: RequestFields,
   before?: { readonly stored: Subscription; readonly plain: Plain | undefined },
 ): ReadSubscription {
+  const message = before === undefined ? given : withStoredSpellings(given, before.stored);
   const checks = fields.within("subscription");
   const { check, duration } = checks;
   const { description, filter, failureEvents, destination } = message;
@@ -96,6 +98,18 @@ export function readSubscription(
   }
   const plain = driverOf(destination.case).read(destination.value, ofDestination, outbound, before?.plain);
   return { spec: checked({ destination: plain.destination }), plain };
+}
+
+/**
+ * After one replica of a service has added parentheses to a saved filter, another may still declare it without them. That is no
+ * change, so the saved text stays.
+ */
+function withStoredSpellings(message: Subscription, stored: Subscription): Subscription {
+  const spelling = (saved: string, text: string): string => (isOldSpellingOf(saved, text) ? saved : text);
+  const filter = spelling(stored.filter, message.filter);
+  if (message.expect === undefined || stored.expect === undefined) return { ...message, filter };
+  const expect = { ...message.expect, filter: spelling(stored.expect.filter, message.expect.filter) };
+  return { ...message, filter, expect };
 }
 
 /** Returns what is wrong with the `secret` field of a request, which may be empty. */

@@ -125,6 +125,16 @@ test("a stored filter keeps its text and meaning while it is unchanged", async (
   expect(await pull.deliveries()).toHaveLength(2);
 });
 
+test("an update that only leaves out a saved filter's parentheses changes nothing, and any other is refused", async () => {
+  const saved = "type = a AND (type = b OR type = c)";
+  const ensure = (filter: string) => client.ensureSubscription("replicas", { filter }, { update: true });
+  await ensure(saved);
+  expect(await ensure("type = a AND type = b OR type = c")).toMatchObject({ filter: saved });
+  await expect(ensure("type = a AND type = b OR type = d")).rejects.toThrow("without parentheses");
+  await ensure("(type = a AND type = b) OR type = c");
+  await expect(ensure("type = a AND type = b OR type = c")).rejects.toThrow("without parentheses");
+});
+
 test("a subscription file does not print the readings of a filter from a variable", async () => {
   const path = fileWith("subscriptions:\n  hidden: { filter: { env: FILTER }, pull: {} }\n");
   const FILTER = MIXED.replace("ann", "confidential");

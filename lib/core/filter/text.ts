@@ -17,3 +17,11 @@ export function forRequest(stored: string): string {
   const parsed = parseStoredFilter(stored);
   return !parsed.ok || parseFilter(stored).ok ? stored : printFilter(parsed.value);
 }
+
+/** Whether a text that a request would refuse, such as `a AND b OR c`, means as a stored filter what `stored` means. */
+export function isOldSpellingOf(stored: string, text: string): boolean {
+  if (parseFilter(text).ok) return false;
+  const given = parseStoredFilter(text);
+  const saved = parseStoredFilter(stored);
+  return given.ok && saved.ok && printFilter(given.value) === printFilter(saved.value);
+}
