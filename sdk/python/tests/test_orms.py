@@ -118,8 +118,9 @@ def sessions(alias: str, column: str = "pid") -> list[object]:
 
 
 def drop_sessions(alias: str) -> None:
-    sessions(alias, "pg_terminate_backend(pid)")
-    until(lambda: not sessions(alias))
+    # A pool may open new sessions meanwhile, so this waits only for those that it has ended.
+    ended = set(sessions(alias, "case when pg_terminate_backend(pid) then pid end"))
+    until(lambda: ended.isdisjoint(sessions(alias)))
 
 
 def attempts(client: weir.Client, name: str) -> list[int]:
