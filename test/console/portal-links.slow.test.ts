@@ -113,6 +113,15 @@ async function finalMessages(page: Page): Promise<number> {
   return page.evaluate("messages");
 }
 
+/** Runs a script that starts a navigation, which may end the document before the script's result has arrived. */
+async function navigateBy(target: Page | Frame, script: string): Promise<void> {
+  try {
+    await target.evaluate(script);
+  } catch (error) {
+    if (!String(error).includes("Execution context was destroyed")) throw error;
+  }
+}
+
 const setSource = (page: Page, link: string) =>
   page.evaluate(`document.querySelector("iframe").src = ${JSON.stringify(link)}`);
 
@@ -126,7 +135,7 @@ async function openAsAnn(url: string, within = browser): Promise<Page> {
 async function switchToBobAndGoBack(page: Page): Promise<void> {
   await page.goto(new URL("/switch", page.url()).href);
   customers = ["bob"];
-  await page.evaluate("history.back()");
+  await navigateBy(page, "history.back()");
   await expect.poll(() => page.url()).toContain("/settings");
 }
 
@@ -175,9 +184,9 @@ describe("a frame", () => {
     const page = await openAsAnn(settings("a unique name"));
     const frame = frameOf(page);
     await frame.getByRole("link", { name: "Deliveries" }).click();
-    await page.evaluate("history.back()");
+    await navigateBy(page, "history.back()");
     await expectAccounts(page).toEqual(["ann"]);
-    await page.evaluate("history.forward()");
+    await navigateBy(page, "history.forward()");
     await frame.getByText("No deliveries yet").waitFor();
     const kept = `JSON.stringify([sessionStorage, localStorage, name, history.state, navigation.entries().map(({ url }) => url)])`;
     expect(await frame.evaluate(kept)).not.toContain("weir_tt_");
@@ -190,7 +199,7 @@ describe("a frame", () => {
       customers = ["ann", "bob"];
       const page = await open(settings(markup));
       await expectAccounts(page).toEqual(["ann", "bob"]);
-      await frameOf(page).evaluate("location.reload()");
+      await navigateBy(frameOf(page), "location.reload()");
       await expectAccounts(page).toEqual([NO_ACCOUNT, "bob"]);
       await expectMessages(page).toBe(1);
       await page.goto(`${SAME_SITE}/switch`);
@@ -236,7 +245,7 @@ describe("a frame", () => {
     const page = await openAsAnn(settings("no name"));
     const frame = frameOf(page);
     for (let reloads = 0; reloads < 2; reloads += 1) {
-      await Promise.all([page.waitForEvent("framenavigated"), frame.evaluate("location.reload()")]);
+      await Promise.all([page.waitForEvent("framenavigated"), navigateBy(frame, "location.reload()")]);
       await expectAccounts(page).toEqual([NO_ACCOUNT]);
     }
     expect(await finalMessages(page)).toBe(1);
@@ -282,7 +291,7 @@ describe.each(STORAGES)("with storage $storage, a page that changes src", ({ ori
     await expectAccounts(page).toEqual(["bob"]);
     await setSource(page, await linkFor("cat", "?other"));
     await expectAccounts(page).toEqual(["cat"]);
-    await page.evaluate("history.back()");
+    await navigateBy(page, "history.back()");
     await expectAccounts(page).toEqual([NO_ACCOUNT]);
     await expectMessages(page).toBe(1);
   });
@@ -322,10 +331,10 @@ describe("a tab of its own", () => {
 
     await page.goto(await linkFor("bob", "?other"));
     await expectAccount(page).toBe("bob");
-    await page.evaluate("history.back()");
+    await navigateBy(page, "history.back()");
     await expect.poll(() => page.url()).not.toContain("?other");
     await expectAccount(page).toBe("bob");
-    await page.evaluate("history.forward()");
+    await navigateBy(page, "history.forward()");
     await expect.poll(() => page.url()).toContain("?other");
     await expectAccount(page).toBe("bob");
     await copy.reload();
