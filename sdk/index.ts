@@ -9,13 +9,8 @@ export {
   type WeirClient,
   type WeirClientOptions,
 } from "./client.ts";
-export {
-  attributeOf,
-  cloudEvent,
-  type CloudEventInit,
-  dataOf,
-  type ExtensionValue,
-} from "./cloudevents/cloud-event.ts";
+export { cloudEvent, type CloudEventInit, type ExtensionValue } from "./cloudevents/cloud-event.ts";
+export { attributeOf, dataOf } from "./cloudevents/read-message.ts";
 export {
   type NewEvent,
   type PlainEvent,

@@ -1,7 +1,8 @@
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { AnySchema } from "@bufbuild/protobuf/wkt";
 import { expect, test } from "vitest";
-import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloud-event.ts";
+import { cloudEvent, type CloudEventInit } from "./cloud-event.ts";
+import { attributeOf, dataOf } from "./read-message.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 
 const ORDER = {

@@ -1,8 +1,7 @@
 import { create } from "@bufbuild/protobuf";
-import { base64Encode } from "@bufbuild/protobuf/wire";
 import { TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { isJsonMediaType } from "../../lib/core/cloudevents/media-type.ts";
-import { parseTimestamp, timestampFrom } from "../../lib/core/encoding/timestamp.ts";
+import { parseTimestamp } from "../../lib/core/encoding/timestamp.ts";
 import { IDEMPOTENCY_KEY_EXTENSION } from "../../lib/core/idempotency-key.ts";
 import { checkKeys } from "../checks.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
@@ -167,52 +166,6 @@ export function buildMessage(init: CloudEventInit, options?: SchemaOptions): Clo
   });
 }
 
-/**
- * Returns the payload bytes exactly as the producer sent them, or undefined if the event has no payload (which differs
- * from an empty payload). For a protobuf payload (proto_data), returns the bytes of the packed message.
- *
- * @example
- * ```ts
- * const { event } = await weir.search.getEvent({ name });
- * const order: unknown = JSON.parse(new TextDecoder().decode(dataOf(event?.cloudEvent)));
- * ```
- */
-export function dataOf(event: CloudEvent | undefined): Uint8Array | undefined {
-  switch (event?.data.case) {
-    case "binaryData":
-      return event.data.value;
-    case "textData":
-      return new TextEncoder().encode(event.data.value);
-    case "protoData":
-      return event.data.value.value;
-    default:
-      return undefined;
-  }
-}
-
-/**
- * Returns the CloudEvents string form of subject, time (RFC 3339, UTC), datacontenttype, dataschema or an extension, or
- * undefined if the event does not have that attribute.
- *
- * @example
- * ```ts
- * attributeOf(event, "subject"); // "order-17"
- * ```
- */
-export function attributeOf(event: CloudEvent | undefined, name: string): string | undefined {
-  if (event === undefined || !Object.hasOwn(event.attributes, name)) return undefined;
-  const attr = event.attributes[name]?.attr;
-  if (attr?.case === undefined) return undefined;
-  switch (attr.case) {
-    case "ceTimestamp":
-      return timestampFrom(Number(attr.value.seconds), attr.value.nanos).text;
-    case "ceBytes":
-      return base64Encode(attr.value);
-    default:
-      return String(attr.value);
-  }
-}
-
 function timeAttribute(time: CloudEventInit["time"]): Attribute {
   if (isInstant(time)) return instantAttribute("time", time);
   if (typeof time !== "string")
@@ -276,22 +229,6 @@ function dataField(data: Uint8Array | string | undefined): CloudEvent["data"] {
   if (data === undefined) return { case: undefined };
   if (typeof data === "string") return { case: "textData", value: wellFormed("data", data) };
   return { case: "binaryData", value: data };
-}
-
-/**
- * Whether every string in a message, at any depth, can be encoded as UTF-8. Encoding silently replaces a lone surrogate
- * with U+FFFD, which could turn two different ids into the same one.
- */
-export function isWellFormed(value: unknown): boolean {
-  if (typeof value === "string") return value.isWellFormed();
-  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return true;
-  // Array indexes in the loop below would make V8 deoptimize it for every object.
-  if (Array.isArray(value)) return value.every(isWellFormed);
-  // This runs for every event, so avoid allocating an array of entries.
-  for (const name in value) {
-    if (!name.isWellFormed() || !isWellFormed((value as Record<string, unknown>)[name])) return false;
-  }
-  return true;
 }
 
 function wellFormed(name: string, text: string): string {

@@ -3,7 +3,8 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { encodeStructuredJson } from "../../lib/core/cloudevents/structured-json.ts";
 import { EventSchema } from "../gen/weir/v1/event_pb.ts";
-import { attributeOf, cloudEvent, dataOf } from "./cloud-event.ts";
+import { cloudEvent } from "./cloud-event.ts";
+import { attributeOf, dataOf } from "./read-message.ts";
 import { formatCloudEvent, parseCloudEvent } from "./json-event.ts";
 
 const text = (bytes: Uint8Array | undefined): string => new TextDecoder().decode(bytes);

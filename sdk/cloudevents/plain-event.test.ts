@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 import { EventSchema, ReceiptSchema } from "../gen/weir/v1/event_pb.ts";
-import { attributeOf, dataOf } from "./cloud-event.ts";
+import { attributeOf, dataOf } from "./read-message.ts";
 import { fromNewEvent, type NewEvent, toPlainEvent, toPlainReceipt } from "./plain-event.ts";
 
 const BASE = { source: "/shop", type: "t" };

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
 import { recordEventStatement } from "../outbox.ts";
-import { attributeOf } from "./cloud-event.ts";
+import { attributeOf } from "./read-message.ts";
 import { fromNewEvent } from "./plain-event.ts";
 
 const ORDER = { source: "/shop", id: "grün", extensions: {} };

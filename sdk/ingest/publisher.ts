@@ -2,7 +2,7 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { type Client } from "@connectrpc/connect";
 import { onAbort } from "./abort-listeners.ts";
-import { attributeOf, isWellFormed } from "../cloudevents/cloud-event.ts";
+import { attributeOf, isWellFormed } from "../cloudevents/read-message.ts";
 import type { NewEvent, PlainReceipt } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";

@@ -1,6 +1,6 @@
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { Code, ConnectError, type Transport } from "@connectrpc/connect";
-import { isWellFormed } from "../cloudevents/cloud-event.ts";
+import { isWellFormed } from "../cloudevents/read-message.ts";
 import { MAX_TIMER_MS } from "../timers.ts";
 import { bindContext } from "./bind-context.ts";
 import { readDuring, startCall } from "./call.ts";

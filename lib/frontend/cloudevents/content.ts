@@ -1,6 +1,6 @@
 import { canonicalJson, canonicalMediaType } from "#core/payload/canonical.ts";
 import { type CloudEvent } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
-import { attributeOf, dataOf } from "#sdk/cloudevents/cloud-event.ts";
+import { attributeOf, dataOf } from "#sdk/cloudevents/read-message.ts";
 
 /** An event's media type and payload as Weir compares them with a repeat's. The payload is a text only if it is JSON. */
 export function comparedContentOf(event: CloudEvent): {

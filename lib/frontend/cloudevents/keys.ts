@@ -7,7 +7,7 @@ import {
 } from "#core/idempotency-key.ts";
 import { statedAttributesOf } from "#core/store/conflict.ts";
 import { type CloudEvent } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
-import { attributeOf } from "#sdk/cloudevents/cloud-event.ts";
+import { attributeOf } from "#sdk/cloudevents/read-message.ts";
 
 /**
  * Returns the event without its idempotency key if that was derived for another event, as in an export whose ids were edited.

@@ -9,7 +9,7 @@ import { and } from "#core/filter/text.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { readPayload } from "#core/payload/read.ts";
 import { describePayloadMismatch } from "#core/subscriptions/payload-warning.ts";
-import { attributeOf, dataOf } from "#sdk/cloudevents/cloud-event.ts";
+import { attributeOf, dataOf } from "#sdk/cloudevents/read-message.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { type SearchService } from "#gen/weir/v1/search_pb.ts";
 

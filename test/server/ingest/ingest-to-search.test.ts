@@ -8,7 +8,7 @@ import { type CloudEvent } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 
 import { untilReady } from "../../../dev/process/child.ts";
-import { dataOf } from "../../../sdk/cloudevents/cloud-event.ts";
+import { dataOf } from "../../../sdk/cloudevents/read-message.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { type Clients, createClients, PROTOCOLS } from "../../support/server/clients.ts";
 import { sketch, toBinaryMode, toMessage, toStructured } from "../../support/server/events.ts";

@@ -8,7 +8,7 @@ import { OnLag } from "#gen/weir/v1/tail_pb.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { dataOf } from "../../../sdk/cloudevents/cloud-event.ts";
+import { dataOf } from "../../../sdk/cloudevents/read-message.ts";
 import { sketchEvent } from "../../support/postgres/fixture.ts";
 import { PROTOCOLS, rejectionOf } from "../../support/server/clients.ts";
 import {
