@@ -40,9 +40,8 @@ it("stores each event once and in order when a worker is killed between publishi
 
   const last = await record(shop.app, { id: "d", subject: "k" });
   await weir.startWorker();
-  expect(await search.waitForEvent({ name: last, timeout: { seconds: 40n } })).toMatchObject({
-    stage: Stage.STORED,
-  });
+  const waited = await search.waitForEvent({ name: last, timeout: { seconds: 40n } }, { timeoutMs: 50_000 });
+  expect(waited).toMatchObject({ stage: Stage.STORED });
   expect(await idsInLog()).toBe("abcabcd");
   expect((await search.searchEvents({})).events.map(({ name }) => name).toSorted()).toEqual([...names, last]);
   const { stations } = await search.getEventJourney({ name: names[0]! });
