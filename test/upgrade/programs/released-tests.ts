@@ -18,6 +18,8 @@ const LINKED = [
   "serve/main.ts",
   "server/main.ts",
   "workers/main.ts",
+  // It sets up the test libraries, which are this checkout's.
+  "test/support/each-file.ts",
   // These two pack the checkout that they are in.
   "test/support/programs/package.ts",
   "test/support/sdk/installed.ts",
