@@ -12,7 +12,7 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { createRollUp } from "#event-store/postgres/maintenance/roll-up.ts";
 import { aggregateGroups } from "#event-store/postgres/search/row-groups/aggregate/aggregate.ts";
 import { groupRows, STEP_BYTES } from "#event-store/postgres/search/row-groups/build.ts";
-import { cacheOf, MAX_CACHE_BYTES } from "#event-store/postgres/search/row-groups/cache.ts";
+import { cacheOf } from "#event-store/postgres/search/row-groups/cache.ts";
 import { backfillPayloads } from "#event-store/postgres/search/row-groups/payloads/backfill.ts";
 import { findInGroups } from "#event-store/postgres/search/row-groups/search.ts";
 import { countMatches } from "#event-store/postgres/search/row-groups/tally.ts";
@@ -444,7 +444,7 @@ test("many days are read in steps, and an erasure between them neither loses nor
   // A group that has left the cache too cannot be accounted for, so the store must start again.
   const eraseAndEvict = async () => {
     await eraseAt(1);
-    cacheOf(db).bytes = Infinity;
+    cacheOf(db).resize(0);
   };
   expect(await run((step) => (step === 0 ? eraseAndEvict() : undefined))).toBeUndefined();
 });
@@ -459,9 +459,12 @@ test("a full cache keeps some of its groups, and the answers stay the same", asy
   await groupAll(db);
   const question = ["NOT type = t3", { ...SUM, groupBy: ["type"] }] as const;
   expect(await scannedFor(db, ...question)).toBe(0);
-  cacheOf(db).bytes = 2 * MAX_CACHE_BYTES;
+  cacheOf(db).resize(cacheOf(db).bytes / 2);
   expect(cacheOf(db).groups.size).toSatisfy((size: number) => size > 0 && size < 300);
   expect(await scannedFor(db, ...question)).toBe(0);
+  const sets = [{ filter: filterOf("type = t3 data.v >= 1"), fields: [] }];
+  expect(countMatches((await findInGroups(db, { sets, now: NOW }))![0]!)).toBe(42);
+  expect(cacheOf(db).bytes).toBeLessThanOrEqual(cacheOf(db).maxBytes);
 });
 
 test("a tenant's progress says nothing about where groups end", async () => {

@@ -9,7 +9,8 @@ import { cursorOf } from "#core/store/search.ts";
 import { ALL_EVENTS, type Visibility } from "#core/tenants/visibility.ts";
 import { createEventStore, SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
-import { cacheOf, loadGroups } from "#event-store/postgres/search/row-groups/cache.ts";
+import { cacheOf } from "#event-store/postgres/search/row-groups/cache.ts";
+import { loadGroups } from "#event-store/postgres/search/row-groups/load.ts";
 import { narrowBySubject } from "#event-store/postgres/search/row-groups/subjects.ts";
 import { candidateTimesOf } from "#event-store/postgres/search/planner/candidate-times.ts";
 import { planSearch } from "#event-store/postgres/search/planner/plan.ts";
@@ -59,10 +60,12 @@ test("with the times that row groups give for part of a subject, a search finds 
   const all = matching(undefined);
   // Each connection pool has its own cache: one stays empty, one has every other group, and one has all.
   const pools = [suite.db, { ...suite.db }, { ...suite.db }];
-  const { rows: groups } = await suite.db.pool.query<{ id: string }>("select id from events.row_group");
-  for (const [index, { id }] of groups.entries())
+  const { rows: groups } = await suite.db.pool.query<{ id: string; events: number }>(
+    "select id, events from events.row_group",
+  );
+  for (const [index, group] of groups.entries())
     for (const db of pools.slice(1 + (index % 2)))
-      await loadGroups(db, cacheOf(db), { ids: [id], parts: ["subject"] }, undefined);
+      await loadGroups(db, [group], { parts: ["subject"], needsTimes: () => true, signal: undefined }).next();
   const seen = { matches: 0, complete: 0, withRest: 0 };
   const cases = fc.record({
     runs: fc.oneof(

@@ -3,8 +3,9 @@ import { type Database } from "#postgres/db/pool.ts";
 import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { codeRanges } from "./dictionary.ts";
-import { cacheOf, loadInBackground } from "./cache.ts";
+import { cacheOf } from "./cache.ts";
 import { hasPart, hasTimes, millisIn } from "./filter.ts";
+import { loadGroups } from "./load.ts";
 import { MAX_BYTES, MAX_GROUPED } from "./read.ts";
 
 /** A row group, with the stored size of its subjects. */
@@ -31,9 +32,9 @@ export async function findInCache(
   const cache = cacheOf(db);
   const found = new Map<string, readonly number[]>();
   // Groups that are loaded from now on may have codes that are not examined below.
-  const cached = listed.filter(
-    ({ id }) => hasTimes(cache.groups.get(id)) && hasPart(cache.groups.get(id)!, "subject"),
-  );
+  const cached = listed
+    .flatMap(({ id }) => cache.groups.get(id) ?? [])
+    .filter((group) => hasTimes(group) && hasPart(group, "subject"));
   const values = cache.dictionaries.get("subject");
   const events = cached.reduce((sum, group) => sum + group.events, 0);
   if (values === undefined || values.size > events * MAX_VALUES_PER_EVENT) return found;
@@ -49,11 +50,10 @@ export async function findInCache(
   await forEachInTurns(candidates, signal, (code) => (results[code] = matches(values.get(code)) ? 1 : 0));
 
   let total = 0;
-  await forEachInTurns(cached, signal, ({ id }) => {
+  await forEachInTurns(cached, signal, (group) => {
     if (total > limit) return;
-    const group = cache.groups.get(id)!;
     const rows = rowsWith(results, group.columns.get("subject")!.codes);
-    found.set(id, rows.map(millisIn(group)));
+    found.set(group.id, rows.map(millisIn(group)));
     total += rows.length;
   });
   return found;
@@ -67,15 +67,26 @@ function rowsWith(results: Int8Array, codes: Int32Array): readonly number[] {
   return rows;
 }
 
-/** Starts to cache the subjects of the first of these groups, as many as one query may load. */
+/** Starts to cache the subjects of the first of these groups, as many as one query may load, unless an earlier call is still at work. */
 export function cacheSubjects(db: Database, groups: readonly SizedGroup[]): void {
+  const cache = cacheOf(db);
+  if (cache.isLoading) return;
   let [events, bytes] = [0, 0];
   const first = groups.filter(
     (group) => (events += group.events) <= MAX_GROUPED && (bytes += group.bytes) <= MAX_BYTES,
   );
-  loadInBackground(
-    db,
-    first.map(({ id }) => id),
-    "subject",
-  );
+  async function load(): Promise<void> {
+    const batches = loadGroups(db, first, {
+      parts: ["subject"],
+      needsTimes: () => true,
+      cache,
+      signal: undefined,
+    });
+    while (!(await batches.next()).done) continue;
+  }
+  cache.isLoading = true;
+  void load()
+    // The next query reports any database error.
+    .catch(() => undefined)
+    .finally(() => (cache.isLoading = false));
 }

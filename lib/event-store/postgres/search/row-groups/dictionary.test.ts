@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { compareStrings } from "#core/filter/strings.ts";
 
-import { Dictionary } from "./dictionary.ts";
+import { createCodeTable, Dictionary } from "./dictionary.ts";
 
 const texts = (maxLength: number) =>
   fc.string({ unit: fc.constantFrom("a", "b", "ü", "\ue000", "😀"), maxLength });
@@ -29,6 +29,18 @@ test("a dictionary gives each value one code as it grows, and orders and searche
     }),
     { numRuns: 50 },
   );
+});
+
+test("a table by code keeps its entries while the dictionary grows, and forgets them for another dictionary", () => {
+  const tableFor = createCodeTable(Int8Array);
+  const dictionary = new Dictionary();
+  dictionary.add(Buffer.from("a"));
+  tableFor(dictionary)[1] = 7;
+  dictionary.add(Buffer.from("b"));
+  expect([...tableFor(dictionary).subarray(0, 3)]).toEqual([-1, 7, -1]);
+  const other = new Dictionary();
+  other.add(Buffer.from("c"));
+  expect([...tableFor(other)]).toEqual([-1, -1]);
 });
 
 test("values with the same hash get different codes", () => {

@@ -113,6 +113,28 @@ export class Dictionary {
   }
 }
 
+/**
+ * Returns a function that gives a table with an entry for each code of a dictionary, which is -1 until it is set. The entries
+ * are kept while the dictionary grows, and forgotten if the function is given another dictionary.
+ */
+export function createCodeTable<T extends Int8Array | Int32Array>(
+  Table: new (length: number) => T,
+): (dictionary: Dictionary) => T {
+  let current: Dictionary | undefined;
+  let table = new Table(0);
+  return (dictionary) => {
+    if (dictionary === current && dictionary.size < table.length) return table;
+    // Doubling keeps the copying in proportion while each batch of groups adds values.
+    const isSame = dictionary === current;
+    const larger = new Table((isSame ? 2 : 1) * (dictionary.size + 1));
+    larger.fill(-1);
+    if (isSame) larger.set(table);
+    current = dictionary;
+    table = larger;
+    return table;
+  };
+}
+
 const CODES_PER_RANGE = 16_384;
 
 /** Splits the codes from 1 to `size` into inclusive ranges that each fit in a turn. */

@@ -5,7 +5,9 @@ import { forEachInTurns } from "#runtime/in-turns.ts";
 import { estimateRows } from "../planner/estimates.ts";
 import { RARE_TERM_RATIO } from "./terms.ts";
 import { allRows } from "./row-indexes.ts";
-import { createGroupFilter, createUnknownFinder } from "./filter.ts";
+import { cacheOf } from "./cache.ts";
+import { createGroupFilter, createUnknownFinder, hasPart } from "./filter.ts";
+import { loadGroups } from "./load.ts";
 import { type GroupMatches, type GroupQuery, MAX_GROUPED, readGroups } from "./read.ts";
 import { estimateEvents } from "../planner/plan.ts";
 import { type StoreStatistics, storeStatistics } from "../planner/statistics.ts";
@@ -80,18 +82,29 @@ export async function findInGroups(
   if (!matchers.every((each) => each !== undefined)) return undefined;
   const matched = matchers.flatMap(({ parts }) => parts);
   if (matched.length > MAX_CONDITIONS) return undefined;
-  const read = await readGroups(db, query, matched, signal);
+  const cache = cacheOf(db);
+  const read = await readGroups(db, query, matched, cache, signal);
   if (read === undefined) return undefined;
   const found = read.recent.map((recent) => [recent]);
   const finders = query.sets.map(({ filter }, set) =>
     createUnknownFinder(filter, query.now, matchers[set]!.parts),
   );
+  const fields = query.sets.flatMap((set) => set.fields);
+  const parts = [...new Set([...fields, ...matched])];
   let isKnown = true;
-  await forEachInTurns(read.groups, signal, (group) => {
-    isKnown &&= finders.every((findUnknown) => findUnknown(group).length === 0);
-    if (!isKnown) return;
-    for (const [set, matcher] of matchers.entries())
-      found[set]!.push({ group, rows: matcher.match(group, allRows(group.events)) });
-  });
-  return isKnown ? found : undefined;
+  for await (const batch of loadGroups(db, read.groups, { parts, needsTimes: () => true, cache, signal })) {
+    await forEachInTurns(batch, signal, ({ group }) => {
+      isKnown &&=
+        group !== undefined &&
+        parts.every((part) => hasPart(group, part)) &&
+        finders.every((findUnknown) => findUnknown(group).length === 0);
+      if (group === undefined || !isKnown) return;
+      // The matches outlive the batch, so they must not keep its payload values in the heap.
+      const kept = { day: group.day, times: group.times, columns: group.columns };
+      for (const [set, matcher] of matchers.entries())
+        found[set]!.push({ group: kept, rows: matcher.match(group, allRows(group.events)) });
+    });
+    if (!isKnown) return undefined;
+  }
+  return found;
 }

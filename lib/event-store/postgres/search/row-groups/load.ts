@@ -1,0 +1,138 @@
+import { type Database } from "#postgres/db/pool.ts";
+import { forEachInTurns } from "#runtime/in-turns.ts";
+
+import { type CachedGroup, cacheOf, type GroupCache, MAX_CACHE_BYTES } from "./cache.ts";
+import { hasTimes, type Part, partsOf, type RowGroup } from "./filter.ts";
+import { readStoredParts, type SerializedGroup } from "./stored-parts.ts";
+
+// A query holds one batch of groups at a time, so its memory does not depend on how many groups it reads, or on whether
+// they stay in the cache. Decoded values can take ten times their stored size, so one statement may give several batches.
+
+/** The limits of a statement: its groups, and its events times the parts of each. */
+const MAX_GROUPS = 256;
+const MAX_VALUES = 1_048_576;
+/** A batch ends with the group at which its memory reaches this. */
+const BATCH_BYTES = MAX_CACHE_BYTES / 16;
+
+/** A group that a statement has listed. */
+export interface GroupToLoad {
+  readonly id: string;
+  readonly events: number;
+}
+
+/** What to load of each group. */
+export interface LoadOptions<T> {
+  readonly parts: readonly Part[];
+  readonly needsTimes: (listed: T) => boolean;
+  /** Pass a cache if all groups must share its dictionaries. Otherwise only the groups of one batch do. */
+  readonly cache?: GroupCache | undefined;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** A listed group, with those of the wanted parts that it stores. */
+export interface Loaded<T> {
+  readonly listed: T;
+  /** Undefined if the group is gone, for example after an erasure, and the cache lacks some of what is wanted. */
+  readonly group: RowGroup | undefined;
+}
+
+/** Yields groups in batches, in the given order. It reads and caches what the cache lacks. */
+export async function* loadGroups<T extends GroupToLoad>(
+  db: Database,
+  groups: readonly T[],
+  options: LoadOptions<T>,
+): AsyncGenerator<readonly Loaded<T>[]> {
+  let start = 0;
+  while (start < groups.length) {
+    const cache = options.cache ?? cacheOf(db);
+    const pending = takeForStatement(groups.slice(start, start + MAX_GROUPS), cache, options.parts);
+    start += pending.length;
+    await readMissing(db, pending, options);
+    while (pending.length > 0) yield await decodeBatch(pending, cache, options);
+  }
+}
+
+/** A group on its way to a batch. It refers to the cached group, so that an eviction meanwhile loses no part. */
+interface Pending<T> {
+  readonly listed: T;
+  readonly cached: CachedGroup | undefined;
+  serialized?: SerializedGroup | undefined;
+}
+
+/** The first groups, as many as one statement may read. Those that are cached already may take no more than one batch. */
+function takeForStatement<T extends GroupToLoad>(
+  groups: readonly T[],
+  cache: GroupCache,
+  parts: readonly Part[],
+): Pending<T>[] {
+  const taken: Pending<T>[] = [];
+  let values = 0;
+  let cachedBytes = 0;
+  for (const listed of groups) {
+    const cached = cache.groups.get(listed.id);
+    taken.push({ listed, cached });
+    values += listed.events * (parts.length + 1);
+    cachedBytes += cached?.bytes ?? 0;
+    if (values >= MAX_VALUES || cachedBytes >= BATCH_BYTES) break;
+  }
+  return taken;
+}
+
+/** Sets `serialized` for the groups that lack something, unless they are gone. */
+async function readMissing<T extends GroupToLoad>(
+  db: Database,
+  pending: readonly Pending<T>[],
+  options: LoadOptions<T>,
+): Promise<void> {
+  const incomplete = pending.filter(({ listed, cached }) => !isComplete(listed, cached, options));
+  if (incomplete.length === 0) return;
+  const timed = incomplete.filter(({ listed, cached }) => options.needsTimes(listed) && !hasTimes(cached));
+  const wanted = {
+    ids: incomplete.map(({ listed }) => listed.id),
+    timed: timed.map(({ listed }) => listed.id),
+    parts: options.parts.filter((part) => incomplete.some(({ cached }) => !isLoaded(cached, part))),
+  };
+  const found = await readStoredParts(db, wanted, options.signal);
+  const byId = new Map(found.map((group) => [group.id, group]));
+  for (const each of incomplete) each.serialized = byId.get(each.listed.id);
+}
+
+/** Removes the groups of one batch from the start of `pending`, and decodes what was read of them. */
+async function decodeBatch<T>(
+  pending: Pending<T>[],
+  cache: GroupCache,
+  options: LoadOptions<T>,
+): Promise<readonly Loaded<T>[]> {
+  const batch: Loaded<T>[] = [];
+  function* steps(): Generator<() => void> {
+    let bytes = 0;
+    while (pending.length > 0 && bytes < BATCH_BYTES) {
+      const { listed, cached, serialized } = pending.shift()!;
+      const group = cached ?? (serialized && cache.addGroup(serialized));
+      if (group !== undefined && serialized !== undefined) {
+        if (serialized.times !== undefined) cache.addTimes(group, serialized.times);
+        // Each part is a step, because decoding one can take several milliseconds.
+        for (const [part, stored] of serialized.parts) yield () => cache.addPart(group, part, stored);
+      }
+      batch.push({ listed, group: isComplete(listed, group, options) ? group : undefined });
+      bytes += group?.bytes ?? 0;
+    }
+  }
+  // What has been read is cached even if the query is cancelled meanwhile.
+  await forEachInTurns(steps(), undefined, (step) => step());
+  return batch;
+}
+
+function isComplete<T>(
+  listed: T,
+  group: RowGroup | undefined,
+  { parts, needsTimes }: LoadOptions<T>,
+): boolean {
+  if (group === undefined || (needsTimes(listed) && !hasTimes(group))) return false;
+  return parts.every((part) => isLoaded(group, part));
+}
+
+/** Whether a group has a part, or is known not to store it. */
+function isLoaded(group: RowGroup | undefined, part: Part): boolean {
+  return group !== undefined && partsOf(group, part).has(part);
+}
