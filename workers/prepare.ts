@@ -7,6 +7,7 @@ import { type EventLog } from "#event-log/log.ts";
 import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { describeConflict } from "#event-store/log-choice.ts";
 import { migrate, prepareStore, recordLog } from "#event-store/setup.ts";
+import { acknowledgeSkipsOfEarlierReleases } from "#postgres/accounting/unacknowledged-skips.ts";
 import { DISK_REMEDY } from "#postgres/db/health/disk.ts";
 import { classify, FULL_DISK, isDiskFull, isOutOfSlots, isStopped } from "#postgres/db/errors.ts";
 import { isUnverified } from "#postgres-client/client.ts";
@@ -142,13 +143,20 @@ function prepareTopics(
       isTransient: (error) => !(error instanceof TopicMismatchError || error instanceof RequestRefusedError),
     },
     async () => {
-      const hasTopic = () => eventLog.admin.hasTopic(eventLog.topics[0].name);
-      if (isChosen && logKind !== "postgres") {
-        await using db = openMigrationPool({ url: databaseUrl, connectTimeoutMs, logger: log });
-        if ((await isCopy(db.pool)) && (await hasTopic()))
-          return log.info("This database is a copy, so the topics were left as they are");
+      const { admin } = eventLog;
+      const topic = eventLog.topics[0].name;
+      if (!isChosen) {
+        if (await admin.hasTopic(topic)) await eventLog.ensureTopics(log, { isVerbose: true });
+        return;
       }
-      if (isChosen || (await hasTopic())) await eventLog.ensureTopics(log, { isVerbose: true });
+      await using db = openMigrationPool({ url: databaseUrl, connectTimeoutMs, logger: log });
+      if (logKind !== "postgres" && (await isCopy(db.pool)) && (await admin.hasTopic(topic)))
+        return log.info("This database is a copy, so the topics were left as they are");
+      await eventLog.ensureTopics(log, { isVerbose: true });
+      await acknowledgeSkipsOfEarlierReleases(db, async () => ({
+        topic,
+        starts: await admin.logRanges(topic),
+      }));
     },
   );
 }

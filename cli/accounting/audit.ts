@@ -64,7 +64,10 @@ export function define(command: WeirCommand): void {
         "could not be audited. If the log has lost records, or the topic was recreated, it gives the period whose events may be lost. It also names the OpenSearch indices that have lost events.",
     )
     .option("--json", "print the report as JSON")
-    .option("--acknowledge-loss", "first record that you have dealt with the events that may be lost")
+    .option(
+      "--acknowledge-loss",
+      "first record that you have dealt with the events that were skipped or may be lost",
+    )
     .option("--timeout <seconds>", "time limit for the audit", positiveNumber, 600)
     .connectionOptions("the scope admin.read, and admin.write for --acknowledge-loss")
     .exitCodes({
@@ -86,7 +89,13 @@ async function audit(options: Options): Promise<number> {
   try {
     if (options.acknowledgeLoss) {
       const acknowledged = await client.accounting.acknowledgeLoss({});
-      hasAcknowledged = acknowledged.lossPeriods.length + acknowledged.indexLosses.length > 0;
+      const { skippedRecords } = acknowledged;
+      hasAcknowledged =
+        acknowledged.lossPeriods.length + acknowledged.indexLosses.length > 0 || skippedRecords > 0n;
+      if (skippedRecords > 0n)
+        process.stderr.write(
+          `Acknowledged up to ${plural(skippedRecords, "skipped record")}. Sums without those events now count as complete.\n`,
+        );
       for (const { index, missingEvents } of acknowledged.indexLosses)
         process.stderr.write(
           `Acknowledged the loss of ${plural(missingEvents, "event")} from ${index}. While Kafka still has such an event, its offset is unaccounted for, and you can still repair the index.\n`,

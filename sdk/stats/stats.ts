@@ -118,6 +118,7 @@ function toStats(
   return {
     complete: result.complete,
     storingBehind: result.storingBehind,
+    mayBeLost: result.mayBeLost,
     possiblyErased: Number(result.possiblyErased),
     keptSince: result.keptSince && timestampDate(result.keptSince),
     ...toTotals(result),

@@ -86,6 +86,8 @@ export interface Stats<Latest = PlainEvent> extends StatsTotals {
    * True if events that were accepted before the call may not have been stored yet, after a wait of up to five seconds.
    */
   readonly storingBehind?: boolean;
+  /** True if Weir knows of skipped or lost events that no operator has dealt with. They may be any events. */
+  readonly mayBeLost?: boolean;
   /** How many other erased events may have matched before erasure removed the fields that the filter tests. */
   readonly possiblyErased: number;
   /**
@@ -94,9 +96,9 @@ export interface Stats<Latest = PlainEvent> extends StatsTotals {
    */
   readonly keptSince: Date | undefined;
   /**
-   * True if `missing`, `notNumbers`, `erased` and `possiblyErased` are 0, neither `keptSince` nor `storingBehind` is
-   * set, and no latest event is erased or absent. Erased events do not make a count incomplete if the query uses only
-   * fields that erasure keeps, such as the type and the time.
+   * True if `missing`, `notNumbers`, `erased` and `possiblyErased` are 0, none of `keptSince`, `storingBehind` and
+   * `mayBeLost` is set, and no latest event is erased or absent. Erased events do not make a count incomplete if the query
+   * uses only fields that erasure keeps, such as the type and the time.
    */
   readonly complete: boolean;
 }

@@ -22,6 +22,7 @@ import {
   listLossPeriods,
   type LossPeriod,
 } from "#postgres/accounting/loss-periods.ts";
+import { acknowledgeSkips } from "#postgres/accounting/unacknowledged-skips.ts";
 import { conditionOf } from "#postgres/db/errors.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { countKeptEvents } from "#postgres/retention/kept-events.ts";
@@ -66,7 +67,9 @@ export function createAccountingService(server: AccountingContext): ServiceImpl<
         const { topic } = server.persist;
         const periods = await acknowledgeLossPeriods(server.adminDatabase, topic);
         const indexLosses = (await acknowledgeIndexLosses(server.adminDatabase.pool)).map(toIndexLossMessage);
-        return { lossPeriods: periods.map((period) => toLossMessage(topic, period)), indexLosses };
+        const skippedRecords = await acknowledgeSkips(server.adminDatabase);
+        const lossPeriods = periods.map((period) => toLossMessage(topic, period));
+        return { lossPeriods, indexLosses, skippedRecords };
       }),
     getStorage: (_request, { signal }) =>
       readStorage(server, signal).catch((error: unknown) => {

@@ -1,13 +1,15 @@
 import { formatConsumerName } from "#core/consumers/name.ts";
+import { countSkippedRecords } from "#postgres/accounting/unacknowledged-skips.ts";
 import { listGroups } from "#postgres/consumers/checkpoints.ts";
 import { listSkipped } from "#postgres/consumers/skips.ts";
+import { type Action } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { type StatusFinding, type Report, type Summary } from "../status/finding.ts";
 import { observedState, toConsumerMessage } from "./mappers.ts";
 import { type GroupLog, type SnapshotSources, takeSnapshot } from "./snapshot.ts";
 
-/** Finds the consumer groups that are not running, have a live worker with an error, or have skipped events that can still be stored. */
+/** Finds the consumer groups that are not running, have a live worker with an error, or have skipped events that nobody has dealt with. */
 export async function checkConsumers(sources: SnapshotSources, signal: AbortSignal): Promise<Report> {
   const groups = [...new Set([sources.group, ...(await listGroups(sources.database))])].toSorted();
   const [findings, summaries]: [StatusFinding[], Summary[]] = [[], []];
@@ -36,42 +38,65 @@ export async function checkConsumers(sources: SnapshotSources, signal: AbortSign
         since: control.desired === "RUNNING" ? undefined : control.changedAt,
         ...(lastError !== "" && { lastError }),
       });
-    if (group === sources.group && snapshot.log !== undefined)
-      findings.push(...(await findSkipped(sources, snapshot.log, signal)));
+    if (group === sources.group) findings.push(...(await findSkipped(sources, snapshot.log, signal)));
   }
   return { findings, summaries };
 }
 
 async function findSkipped(
   sources: SnapshotSources,
-  { ranges }: GroupLog,
+  log: GroupLog | undefined,
   signal: AbortSignal,
 ): Promise<StatusFinding[]> {
-  const firsts = new Map<number, bigint>();
-  let records = 0n;
-  for (const { partition, from, to, kind } of await listSkipped(sources.database, sources, signal)) {
-    const start = ranges.get(partition)?.start ?? to;
-    if (kind !== "RESTART" || to <= start) continue;
-    const first = from > start ? from : start;
-    records += to - first;
-    firsts.getOrInsert(partition, first);
+  const skipped = await countSkippedRecords(sources.database, signal);
+  if (skipped === 0n) return [];
+  const sentences = [
+    `Records were neither stored nor delivered: up to ${skipped.toLocaleString("en")}.`,
+    "No sum is complete until you store them or acknowledge the skip.",
+  ];
+  const actions: Action[] = [];
+  if (log !== undefined) {
+    const { records, firstOffsets } = await findStorable(sources, log, signal);
+    if (records < skipped)
+      sentences.push(
+        `The event log still has ${records === 0n ? "none" : records.toLocaleString("en")} of them.`,
+      );
+    const target = Array.from(firstOffsets, ([partition, offset]) => `${partition}=${offset}`).join();
+    const command = weirCommand(`consumers restart ${sources.group} --to ${target}`);
+    if (records > 0n) actions.push({ purpose: "To store and deliver them", command });
   }
-  if (records === 0n) return [];
-  const target = Array.from(firsts, ([partition, offset]) => `${partition}=${offset}`).join();
+  actions.push({ purpose: "To do without them", command: weirCommand("audit --acknowledge-loss") });
   return [
     {
       code: "EVENTS_SKIPPED",
       status: "note",
       resource: "",
       check: "skipped events",
-      title: "A reset has skipped events",
-      message: `The event log still has records that were neither stored nor delivered: up to ${records.toLocaleString("en")}.`,
-      actions: [
-        {
-          purpose: "To store and deliver them",
-          command: weirCommand(`consumers restart ${sources.group} --to ${target}`),
-        },
-      ],
+      title: "Events were skipped",
+      message: sentences.join(" "),
+      actions,
     },
   ];
+}
+
+/** Counts the records of unacknowledged skips that the log still has, and finds the first of them in each partition. */
+async function findStorable(
+  sources: SnapshotSources,
+  { ranges }: GroupLog,
+  signal: AbortSignal,
+): Promise<{ readonly records: bigint; readonly firstOffsets: ReadonlyMap<number, bigint> }> {
+  const firstOffsets = new Map<number, bigint>();
+  let records = 0n;
+  for (const { partition, from, to, isAcknowledged } of await listSkipped(
+    sources.database,
+    sources,
+    signal,
+  )) {
+    const start = ranges.get(partition)?.start ?? to;
+    if (isAcknowledged || to <= start) continue;
+    const first = from > start ? from : start;
+    records += to - first;
+    firstOffsets.getOrInsert(partition, first);
+  }
+  return { records, firstOffsets };
 }

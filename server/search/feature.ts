@@ -6,6 +6,7 @@ import { type FeatureParts, rpcService } from "../feature.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
 import { createExportAdmission } from "./export-admission.ts";
 import { findKeptSince } from "./kept-since.ts";
+import { mayHaveLostEvents } from "./known-losses.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
 import { createWaitForStoring } from "./wait-for-storing.ts";
@@ -21,6 +22,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
   const store = context.storeOn(database);
   const exportStore = context.storeOn(exportDatabase);
   const retention = { database: exportDatabase, store: exportStore, topic: context.persist.topic };
+  const sources = { topic: context.persist.topic, outboxes: [...context.outboxes.databases.keys()] };
   const search = createSearchService({
     database,
     store,
@@ -29,6 +31,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     semaphore,
     admitExport: createExportAdmission(exports, tenantsOnly),
     waitForStoring: createWaitForStoring(context),
+    mayHaveLost: (signal) => mayHaveLostEvents(exportDatabase, sources, signal),
     mayHaveErased: (signal) => hasErasedItems(exportDatabase, signal),
     keptSince: (visibility, signal) => findKeptSince(retention, visibility, signal),
     budgetMs: config.search.partialBudgetMs,

@@ -3,6 +3,7 @@ import { Code, type ConnectError } from "@connectrpc/connect";
 import { EventLogError } from "#event-log/errors.ts";
 import { type Admin } from "#event-log/log.ts";
 import { type Checkpoint, listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
+import { countDeletedUnread } from "#postgres/consumers/log-partitions.ts";
 import { type ServerContext } from "../context.ts";
 import { onAbort } from "../rpc/call.ts";
 import { toConnectError } from "../rpc/errors.ts";
@@ -31,8 +32,6 @@ type LogRanges = Awaited<ReturnType<Admin["logRanges"]>>;
 
 interface Waiter extends PromiseWithResolvers<true> {
   target?: LogRanges;
-  /** The group's offsets in the log. They count only for a partition without a checkpoint, so most calls do without them. */
-  committed?: ReadonlyMap<number, bigint>;
   pauseMs: number;
 }
 
@@ -43,14 +42,11 @@ export function createWaitForStoring(context: ServerContext): WaitForStoring {
   const waiters = new Set<Waiter>();
   let isPolling = false;
 
-  function hasReached(
-    { target, committed }: Waiter,
-    checkpoints: readonly Checkpoint[],
-    ranges: LogRanges,
-  ): boolean {
+  function hasReached({ target }: Waiter, checkpoints: readonly Checkpoint[], ranges: LogRanges): boolean {
     return [...target!].every(([partition, wanted]) => {
       const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
-      const next = resumeOffset(checkpoint, ranges.get(partition) ?? wanted, committed?.get(partition));
+      // The group's committed offset is no proof, because the events below it may have gone to another database.
+      const next = resumeOffset(checkpoint, ranges.get(partition) ?? wanted, undefined);
       return next !== undefined && next >= wanted.end;
     });
   }
@@ -61,18 +57,16 @@ export function createWaitForStoring(context: ServerContext): WaitForStoring {
     // The checkpoints are read first, because a checkpoint past the log's end would seem to belong to another log.
     const checkpoints = await listCheckpoints(context.adminDatabase, group);
     const ranges = await admin.logRanges(topic);
+    // Records that the log has deleted unread become a loss only when the group moves past them.
+    const isLosing = (await countDeletedUnread(context.adminDatabase, topic, ranges)) > 0n;
     for (const waiter of round) {
       waiter.target ??= ranges;
-      if (!hasReached(waiter, checkpoints, ranges)) continue;
+      if (isLosing || !hasReached(waiter, checkpoints, ranges)) continue;
       waiters.delete(waiter);
       waiter.resolve(true);
     }
     const remaining = round.filter((waiter) => waiters.has(waiter));
     if (remaining.length === 0) return;
-    if (remaining.some(({ committed }) => committed === undefined)) {
-      const committed = await admin.committedOffsets(group, topic);
-      for (const waiter of remaining) waiter.committed = committed;
-    }
     await sleep(remaining[0]!.pauseMs);
     for (const waiter of remaining) waiter.pauseMs = Math.min(2 * waiter.pauseMs, MAX_POLL_MS);
   }

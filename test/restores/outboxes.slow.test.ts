@@ -19,6 +19,7 @@ import { toResendToken } from "../../server/outbox/resend-request.ts";
 import { resendEntries } from "../../server/outbox/resend.ts";
 import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
 import { runInProcess, startCommand } from "../support/cli/command.ts";
+import { readCompleteness } from "../support/cli/status.ts";
 import { erase } from "../support/erasures/fixture.ts";
 import {
   type Application,
@@ -313,9 +314,23 @@ test.each([
   expect((await startCommand(["doctor"], { cwd: tmpdir(), env }).ended).stdout).toContain(since);
   await resend("now-15m");
   expect(await lostSince()).toBe(since);
+  expect(await readCompleteness(weir)).toMatchObject({ complete: false, mayBeLost: true });
   await resend(since!);
   await relayed();
   expect(await lostSince()).toBeUndefined();
+  expect(await readCompleteness(weir)).toMatchObject({ complete: true });
+});
+
+test("a sum is incomplete during the hold, but not because of an outbox that is no longer configured", async () => {
+  await startWorkerOnce();
+  await db.pool.query(
+    "insert into admin.outbox_check (outbox, checked_until, lost_at) values ('gone', now(), now())",
+  );
+  expect(await readCompleteness(weir)).toMatchObject({ complete: true });
+  await restore();
+  expect(await readCompleteness(weir)).toMatchObject({ complete: false, mayBeLost: true });
+  await releaseRestored(db);
+  expect(await readCompleteness(weir)).toMatchObject({ complete: true });
 });
 
 test("in a copy of another Weir's application database, the advice clears the problem and sends nothing", async () => {

@@ -12,6 +12,8 @@ export const NO_VALUE = "(none)";
 
 const STORING_BEHIND =
   "Some accepted events may not be stored yet, and only stored events are counted. Check `weir status`, and try again.";
+const MAY_BE_LOST =
+  "Some accepted events were skipped or may be lost, so they are not counted. `weir status` tells an operator what to do.";
 
 /** Beyond this many decimal places, one sum does not make the others longer. */
 const MAX_PADDING = 6;
@@ -73,6 +75,7 @@ export function describeGaps(stats: Stats, query: StatsQuery): string[] {
     count === 0 ? [] : [`${plural(count, one, many)} ${rest}`];
   return [
     ...(stats.storingBehind ? [STORING_BEHIND] : []),
+    ...(stats.mayBeLost ? [MAY_BE_LOST] : []),
     ...some(missing, "event has", "events have", `no ${fields}.`),
     ...some(notNumbers, "event has", "events have", `a value in ${fields} that is not a number.`),
     ...some(

@@ -1,10 +1,8 @@
-import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
-
-import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type LogStarts } from "../log/positions.ts";
-import { logStartTimes } from "../log/resets.ts";
+import { leftLog, startsAsArray } from "./left-log.ts";
+import { IS_UNACKNOWLEDGED_SKIP } from "./unacknowledged-skips.ts";
 
 /** The parameters of {@link deleteAccountingRows}. */
 export interface AccountingRetention {
@@ -19,12 +17,6 @@ export type DeletedRows = Readonly<Record<"dead_letter" | "replay" | "skip", num
 
 const BATCH_SIZE = 10_000;
 
-/** SQL condition: the events topic no longer has this offset, or the row is from before it was recreated or moved to Kafka. */
-const leftLog = (topic: string, partition: string, offset: string, recordedAt: string): string => `
-case when ${topic} = $2 then ${offset} < ($3::int8[])[${partition} + 1]
-  or ${recordedAt} < (select log_since from ${logStartTimes("$2")} as log where log_partition = ${partition})
-else ${topic} = '${POSTGRES_TOPICS.events}' end`;
-
 // Reconciliation would restore the row of a dead letter that is still in its topic, as unresolved.
 const EXPIRED_DEAD_LETTER = `greatest(replayed_at, resolved_at) < $1
   and ${leftLog("topic", "expired.partition", `"offset"`, "recorded_at")}
@@ -36,7 +28,8 @@ const EXPIRED_REPLAY = `replayed_at < $1 and ${leftLog("to_topic", "to_partition
     where (letter.group_id, letter.topic, letter.partition, letter."offset")
       = (expired.group_id, expired.topic, expired.partition, expired."offset"))`;
 
-const EXPIRED_SKIP = `recorded_at < $1 and ${leftLog("topic", "expired.partition", "to_offset - 1", "recorded_at")}`;
+const EXPIRED_SKIP = `recorded_at < $1 and not ${IS_UNACKNOWLEDGED_SKIP}
+  and ${leftLog("topic", "expired.partition", "to_offset - 1", "recorded_at")}`;
 
 const deleteBatch = (table: string, condition: string): string => `
 with deleted as (
@@ -51,7 +44,8 @@ select count(*)::int as count from deleted`;
 
 /**
  * Deletes expired rows of resolved dead letters, replays and skips. It keeps every row about an offset that the log still
- * has, because the audit needs it, and a replay for as long as its dead letter. Safe to call from several processes.
+ * has, because the audit needs it. It also keeps a replay for as long as its dead letter, and a skip until it is acknowledged.
+ * Safe to call from several processes.
  */
 export async function deleteAccountingRows(
   db: Database,
@@ -73,15 +67,6 @@ export async function deleteAccountingRows(
     replay: await deleteAll("replay", EXPIRED_REPLAY),
     skip: await deleteAll("skip", EXPIRED_SKIP),
   };
-}
-
-/** The array's index is the partition. */
-function startsAsArray({ starts }: LogStarts): Buffer {
-  const length = Math.max(-1, ...starts.keys()) + 1;
-  return encodeArray(
-    "int8",
-    Array.from({ length }, (_, partition) => starts.get(partition)?.start),
-  );
 }
 
 /** The day, such as "2026-08-01", up to which retention may have deleted a topic's dead letters and skips, if any. */

@@ -2,6 +2,7 @@ import { type OffsetRange } from "#core/store/log.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { findUnaccounted, type ConsumedRange } from "../accounting/log-audit.ts";
+import { IS_UNACKNOWLEDGED_SKIP } from "../accounting/unacknowledged-skips.ts";
 import { toMultirange } from "../retention/expired-ranges.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -34,11 +35,13 @@ export interface SkippedRange extends Skip<"RESTART" | "ELSEWHERE"> {
   readonly partition: number;
   /** The group was moved back, and has not reached the end of the range again. */
   readonly isAhead: boolean;
+  readonly isAcknowledged: boolean;
 }
 
 // The subquery keeps the planner to skip_unread_idx, because there can be millions of NO_RECORD skips.
 const SKIPPED = `
-select partition, from_offset as from, to_offset as to, kind, (next_offset < to_offset) is true as "isAhead"
+select partition, from_offset as from, to_offset as to, kind, (next_offset < to_offset) is true as "isAhead",
+  not ${IS_UNACKNOWLEDGED_SKIP} as "isAcknowledged"
 from (select * from consumer.skip where group_id = $1 and kind in ('RESTART', 'ELSEWHERE') offset 0) as skip
 join consumer.checkpoint using (group_id, topic, partition)
 where topic = $2 and recorded_at >= log_since order by partition, from_offset`;
@@ -96,7 +99,7 @@ export async function insertSkips(
   });
 }
 
-// The parts outside the range keep their recorded_at. Overlapping skips from an earlier log no longer count and are
+// The parts outside the range keep their times. Overlapping skips from an earlier log no longer count and are
 // deleted.
 const TRIM_SKIPS = `
 with cut as (
@@ -104,8 +107,8 @@ with cut as (
   where group_id = $1 and topic = $2 and partition = $3 and from_offset < $5::int8 and to_offset > $4::int8
   returning *
 )
-insert into consumer.skip (group_id, topic, partition, from_offset, to_offset, kind, recorded_at)
-select group_id, topic, partition, lower(rest), upper(rest), kind, recorded_at
+insert into consumer.skip (group_id, topic, partition, from_offset, to_offset, kind, recorded_at, acknowledged_at)
+select group_id, topic, partition, lower(rest), upper(rest), kind, recorded_at, acknowledged_at
 from cut, unnest(int8multirange(int8range(from_offset, to_offset)) - (int8multirange(int8range($4, $5)) - $7::int8multirange)) as rest
 where recorded_at >= $6::timestamptz`;
 

@@ -32,7 +32,7 @@ export const MAINTENANCE = defineGroup({
       schema: period({ months: 1, days: 1 }),
       unit: "period",
       description:
-        "How long the rows of resolved dead letters, replays and skipped offsets are kept in PostgreSQL. Unresolved dead letters, and rows about records that the event log still has, are always kept. If unset, all are kept forever.",
+        "How long the rows of resolved dead letters, replays and skipped offsets are kept in PostgreSQL. Unresolved dead letters, unacknowledged skips, and rows about records that the event log still has, are always kept. If unset, all are kept forever.",
     },
     auditLogRetention: {
       name: "WEIR_RETENTION_AUDIT_LOG",

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { checkStore } from "#event-store/diagnose.ts";
 import { findLosses } from "../../../cli/deliveries/verify/doubts.ts";
 import { createWeirClient } from "../../../sdk/index.ts";
-import { runCli } from "../../support/cli/status.ts";
+import { readCompleteness, runCli } from "../../support/cli/status.ts";
 import { rejectionOf } from "../../support/server/clients.ts";
 import { checkLosses, loseEvents, useOpenSearch } from "./fixture.ts";
 import { logOf, type Product, startProduct } from "./product.ts";
@@ -153,6 +153,7 @@ test("a lost event fails the status, the audit and the doctor, until the loss is
   expect(stderr).toContain(loss);
   expect(stderr).not.toContain("All records");
   expect(await findLosses(client)).toEqual([expect.stringContaining(loss)]);
+  expect(await readCompleteness(fixture.weir)).toMatchObject({ complete: false, mayBeLost: true });
 
   const { stdout, stderr: notice } = await cli("audit", "--acknowledge-loss", "--json");
   expect(notice).toContain("Acknowledged the loss of 1 event from");
@@ -160,6 +161,7 @@ test("a lost event fails the status, the audit and the doctor, until the loss is
   expect(JSON.parse(stdout)).toMatchObject({ doubts: [], indexLosses: [], unaccounted: 1 });
   await checkLosses(suite.cluster, db);
   expect([await findLosses(client), await problems()]).toEqual([[], []]);
+  expect(await readCompleteness(fixture.weir)).toMatchObject({ mayBeLost: false });
 });
 
 test("after PostgreSQL is restored, lost deliveries are made again under the same webhook-id", async () => {

@@ -8,7 +8,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { watermarkTask } from "../../../workers/maintain/watermark.ts";
 import { GREEN } from "../../support/cli/faults.ts";
-import { readStatus } from "../../support/cli/status.ts";
+import { readCompleteness, readStatus } from "../../support/cli/status.ts";
 import { openBroker } from "../../support/kafka/broker.ts";
 import { startWeir } from "../../support/weir.ts";
 import {
@@ -61,7 +61,9 @@ test("records that Kafka deletes unread are reported until the loss is acknowled
   const { stderr } = await cli("where", "/test/server", first[0]!.id);
   expect(stderr).toContain("It may have been lost");
   expect(stderr).not.toContain("have been consumed");
+  expect(await readCompleteness(weir)).toMatchObject({ complete: false, mayBeLost: true });
   expect(await cli("audit", "--acknowledge-loss")).toMatchObject({ code: 0 });
+  expect(await readCompleteness(weir)).toMatchObject({ complete: true });
   await expect.poll(() => readStatus(weir), patiently).toEqual(GREEN);
 
   // A reset moves past deleted records too: of a partition with a checkpoint, and of one without.
@@ -87,6 +89,13 @@ test("records that Kafka deletes unread are reported until the loss is acknowled
   });
   expect(second.slice(0, 6).filter((event) => !covers(again!, event))).toEqual([]);
   expect(await readStatus(weir)).toMatchObject({ code: 1 });
+
+  // With every unread record deleted, the paused group has no backlog, and has not recorded the loss either.
+  await cli("audit", "--acknowledge-loss");
+  await group("pause");
+  await publish(1);
+  await broker.deleteRecords(weir.topic, 0, 21n);
+  expect(await readCompleteness(weir)).toMatchObject({ complete: false });
 }, 180_000);
 
 test.concurrent("a loss period contains the lost events, however long the group stands still", async ({

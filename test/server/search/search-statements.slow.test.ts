@@ -90,6 +90,7 @@ async function serve(
             outboxes: { search: () => Promise.resolve({ entries: [], unavailable: [] }) },
             database,
             store: createEventStore(database),
+            mayHaveLost: () => Promise.resolve(false),
             mayHaveErased: () => Promise.resolve(false),
             keptSince: () => Promise.resolve(undefined),
             waitForStoring: () => Promise.resolve(true),

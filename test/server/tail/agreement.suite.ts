@@ -101,7 +101,7 @@ export function testTailAgreement(product: () => { readonly weir: Weir; readonly
       severity: FindingSeverity.NOTE,
       detail: expect.stringContaining("up to 1."),
     });
-    expect(note!.detail.split("consumers restart ")[1]).toBe(
+    expect(note!.actions[0]!.command.split("consumers restart ")[1]).toBe(
       `${weir.group} --to ${partition}=${offset + 1n}`,
     );
 

@@ -26,3 +26,11 @@ async function runStatus(weir: Weir) {
   const { checks } = JSON.parse(stdout) as { checks: Record<"name" | "status" | "detail", string>[] };
   return { code, checks };
 }
+
+/** Counts all events with `weir stats`, and returns what the result says about its completeness. */
+export async function readCompleteness(
+  weir: Weir,
+): Promise<Record<"complete" | "mayBeLost" | "storingBehind", boolean>> {
+  const { complete, mayBeLost, storingBehind } = JSON.parse((await runCli(weir, "stats", "--json")).stdout);
+  return { complete, mayBeLost, storingBehind };
+}

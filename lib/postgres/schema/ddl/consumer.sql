@@ -388,11 +388,13 @@ CREATE TABLE consumer.skip (
     group_id text NOT NULL COLLATE pg_catalog."C",
     topic text NOT NULL COLLATE pg_catalog."C",
     kind text NOT NULL COLLATE pg_catalog."C",
+    acknowledged_at timestamp with time zone,
     CONSTRAINT skip_range CHECK ((from_offset < to_offset))
 );
 COMMENT ON TABLE consumer.skip IS 'Offset ranges that a checkpoint passed without processing a record.';
 COMMENT ON COLUMN consumer.skip.to_offset IS 'The end of the range, exclusive.';
 COMMENT ON COLUMN consumer.skip.kind IS 'NO_RECORD: control records or aborted transactions. LOST: deleted from the event log, by retention or compaction, before they were read. ELSEWHERE: the group had no checkpoint, and started at the event log''s committed offset. RESTART: skipped by a restart.';
+COMMENT ON COLUMN consumer.skip.acknowledged_at IS 'When an operator accepted that the records of a RESTART or ELSEWHERE skip stay unstored. A time before recorded_at is about an earlier log, and does not count.';
 
 CREATE TABLE consumer.watermark (
     topic text NOT NULL,
