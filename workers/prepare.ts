@@ -13,8 +13,8 @@ import { classify, FULL_DISK, isDiskFull, isOutOfSlots, isStopped } from "#postg
 import { isUnverified } from "#postgres-client/client.ts";
 import { TlsError, VERIFY_REMEDY } from "#postgres-client/tls.ts";
 import { accessRemedy, connectionRemedy, isLoginTimeout, STOPPED_REMEDY } from "#postgres/remedies.ts";
-import { isCopy } from "#postgres/restores/copies.ts";
-import { openMigrationPool } from "#postgres/schema/migrate.ts";
+import { COPY_OR_REFRESHED, isCopy, mayHaveBeenRefreshed } from "#postgres/restores/copies.ts";
+import { type MigrationOptions, openMigrationPool } from "#postgres/schema/migrate.ts";
 import { chosenDatabaseVariable, type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type EventLogKind, eventLogKind } from "#runtime/settings/event-log/kind.ts";
@@ -115,6 +115,7 @@ async function prepareDatabase(
       log.info("Database is up to date", { applied: applied.length });
       if (isUnverified(databaseUrl)) log.warn(`PostgreSQL's certificate is not verified. ${VERIFY_REMEDY}`);
       await recordLog(database, logKind);
+      await warnIfRefreshed(database);
     },
   );
   return (
@@ -125,6 +126,13 @@ async function prepareDatabase(
       () => prepareStore(database, opensearch, { retention, takeOver, acceptLoss }),
     )
   );
+}
+
+/** Running processes do not notice that their database counts as a copy, so the upgrade's restart would be the first sign. */
+async function warnIfRefreshed(database: MigrationOptions): Promise<void> {
+  await using db = openMigrationPool(database);
+  if (await mayHaveBeenRefreshed(db.pool))
+    database.logger.warn(`${COPY_OR_REFRESHED.message} ${COPY_OR_REFRESHED.remedy}`);
 }
 
 /**

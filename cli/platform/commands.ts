@@ -121,9 +121,15 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
             "--take-over",
             "this database replaces the original, and may use its outboxes, topics and indices",
           )
+          .addOption(
+            new Option(
+              "--nothing-lost",
+              "take over without a hold, after a move that lost no write. Never use it on a backup",
+            ).conflicts(["erased", "release"]),
+          )
           .option("--yes", "place the hold even if a server or worker is using the database")
           .exitCodes({
-            0: "the hold was placed, or has ended",
+            0: "the hold was placed or has ended, or the database took over without one",
             1: "not confirmed, not possible in the current state, or a failure",
             4: "the hold was placed, but an outbox has not resent its events",
           }),

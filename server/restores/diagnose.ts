@@ -1,5 +1,5 @@
 import { type Checks, inspect } from "#postgres/diagnose.ts";
-import { COPY, isCopy } from "#postgres/restores/copies.ts";
+import { COPY, COPY_OR_REFRESHED, isCopy, mayHaveBeenRefreshed } from "#postgres/restores/copies.ts";
 import { findHold } from "#postgres/restores/hold.ts";
 import { findSequencesBehind } from "#postgres/db/sequences.ts";
 import { weirCommand } from "#runtime/installation.ts";
@@ -12,7 +12,8 @@ const TABLES = "select array(select tablename::text from pg_tables where scheman
 export const RESTORE_CHECKS: Checks = {
   async restore(client) {
     const { tables } = await inspect<{ tables: string[] }>(client, TABLES);
-    if (tables.includes("original") && (await isCopy(client))) return { status: "problem", ...COPY };
+    if (tables.includes("original") && (await isCopy(client)))
+      return { status: "problem", ...((await mayHaveBeenRefreshed(client)) ? COPY_OR_REFRESHED : COPY) };
     const hold = tables.includes("restore") ? await findHold(client) : undefined;
     if (hold === undefined) return { status: "ok", message: "Nothing is on hold." };
     return { status: "note", message: describeHold(hold), ...HOW_TO_RELEASE };

@@ -9,7 +9,7 @@ import { createLogger } from "#runtime/log.ts";
 
 import { readErasedList } from "./erased-list.ts";
 import { hasOutstandingOutbox } from "./outboxes.ts";
-import { holdRestored, releaseRestored } from "./restore.ts";
+import { holdRestored, releaseRestored, takeOverWithoutHold } from "./restore.ts";
 
 // `weir restore`. cli/platform/commands.ts has checked the arguments.
 
@@ -24,6 +24,7 @@ async function run(): Promise<string> {
       release: { type: "boolean" },
       yes: { type: "boolean" },
       "take-over": { type: "boolean" },
+      "nothing-lost": { type: "boolean" },
     },
   });
   const config = loadConfig(["process", "database", "opensearch", "outbox", "maintenance"]);
@@ -39,6 +40,7 @@ async function run(): Promise<string> {
     logger: log,
   });
   if (values.release === true) return await releaseRestored(db);
+  if (values["nothing-lost"] === true) return await takeOverWithoutHold(db);
   await using stack = new AsyncDisposableStack();
   const pool = {
     applicationName: "weir restore",

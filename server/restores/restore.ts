@@ -4,7 +4,7 @@ import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { findUnfinished, insertErasure } from "#postgres/erasures/erasures.ts";
-import { becomeOriginal, COPY, markAsCopy } from "#postgres/restores/copies.ts";
+import { becomeOriginal, COPY, isCopy, markAsCopy } from "#postgres/restores/copies.ts";
 import {
   fenceSenders,
   findHold,
@@ -108,6 +108,25 @@ export async function holdRestored(
   4. Start the workers, wait until they have stored everything, and repeat the other changes.
   5. Run ${command("restore --release")}.`,
   ].join("\n\n");
+}
+
+/**
+ * Makes a database that has lost no write the original. It places no hold, and has no outbox resend. Returns the report for the operator.
+ *
+ * @throws OperatorError if the database is on hold, because it was then restored.
+ */
+export async function takeOverWithoutHold(db: Database): Promise<string> {
+  await requireSchema(db);
+  return transaction(db, async (tx) => {
+    if (!(await isCopy(tx))) return "This database is the original already. Nothing was changed.";
+    if ((await findHold(tx)) !== undefined)
+      throw new OperatorError(
+        `Nothing was changed, because this database is on hold after a restore. Leave out --nothing-lost, and end the hold with ${command("restore --release")}.`,
+      );
+    // A worker notes the new place when it starts.
+    await becomeOriginal(tx, undefined);
+    return "This database is now the original, and Weir can start on it. Nothing is on hold.";
+  });
 }
 
 /**

@@ -371,6 +371,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "weir migrate",
       "weir outbox install",
     ),
+    ...runBy("test/restores/copies.slow.test.ts", "--nothing-lost"),
   ],
   "docs/operating/retention.md": [
     {

@@ -7,6 +7,7 @@ import { describeDatabase } from "../schema/chosen-database.ts";
 
 // A copy of the database usually gets the original's settings. A Weir on it would then read the original's outboxes and topics,
 // join its consumer group, delete its indices and call its webhooks. So none runs there until `weir restore` lets it.
+// migrations/0190_copy_marks.sql shows how a copy is recognised.
 
 type Target = Pick<Tx, "query">;
 
@@ -16,9 +17,33 @@ export const COPY: { readonly message: string; readonly remedy: string } = {
   remedy: `If it replaces the original, stop every process that uses the original, and run \`${weirCommand("restore --take-over")}\`. See docs/operating/restore.md.`,
 };
 
-/** Whether the database was loaded from a dump, or was taken for a copy by `weir restore`, and has not taken over since. */
+/** Like {@link COPY}, for a database that {@link mayHaveBeenRefreshed}. */
+export const COPY_OR_REFRESHED: typeof COPY = {
+  message:
+    "This database counts as a restored copy, on which Weir does not start. Either it was loaded from a dump, or " +
+    "REFRESH MATERIALIZED VIEW was run on it before the upgrade to 0.14.",
+  remedy:
+    'If it was only refreshed, follow "Taking over without a hold" in docs/operating/postgresql.md. ' +
+    `If it was restored, and replaces the original, stop every process that uses the original, and run \`${weirCommand("restore --take-over")}\`.`,
+};
+
+/**
+ * Whether the database was loaded from a dump, was created from a template on which a worker had run, or was taken for a copy
+ * by `weir restore`, and has not taken over since.
+ */
 export async function isCopy(db: Target): Promise<boolean> {
   return (await db.query<{ is_copy: boolean }>({ text: "select admin.is_copy()" })).rows[0]!.is_copy;
+}
+
+/**
+ * Whether the database is a copy only by the materialized view of Weir 0.13, which a refresh changed just as loading a dump did.
+ * It works before and after the migration that drops the view.
+ */
+export async function mayHaveBeenRefreshed(db: Target): Promise<boolean> {
+  // The column mark does not exist before that migration.
+  const text = `select from admin.original
+    where admin.is_copy() and not is_copy and to_jsonb(original) ->> 'mark' is null`;
+  return (await db.query({ text })).rows.length > 0;
 }
 
 /** @throws OperatorError if the database {@link isCopy}. */

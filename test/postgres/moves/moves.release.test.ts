@@ -21,6 +21,7 @@ import { createShop, FILTER, type Shop, SHOP_SQL } from "./shop.ts";
 const [OLD, NEW] = [findPostgres(16), findPostgres(18)];
 const PARTITIONS = { WEIR_TOPIC_EVENTS_PARTITIONS: "3", WEIR_TOPIC_DEAD_LETTERS_PARTITIONS: "1" };
 const PATIENT = { timeout: 60_000, interval: 250 };
+const IS_COPY = "select admin.is_copy()";
 
 /** The two databases. Each is owned by a role of the same name, which is no superuser. */
 type Name = "platform" | "shop";
@@ -88,6 +89,8 @@ describe.runIf(OLD && NEW)("no acknowledged event is lost or reordered", { timeo
 
   async function expectLedger(): Promise<void> {
     await shop.check();
+    // A process that keeps running through a move does not look again.
+    expect(await queryOnce(urlOf("platform"), IS_COPY)).toEqual([{ is_copy: false }]);
     expect(await cli("audit")).toContain("Every offset is accounted for.");
     expect(await cli("status")).not.toMatch(/lost|not being relayed/);
   }
@@ -152,6 +155,15 @@ describe.runIf(OLD && NEW)("no acknowledged event is lost or reordered", { timeo
       worker = await weir.startWorker();
     });
     await expectLedger();
+  });
+
+  test("a dump of the moved database is a copy, although both were loaded into new clusters", async () => {
+    await using spare = await createServer(NEW!);
+    await spare.start();
+    await createDatabase(spare, "platform");
+    const urls = { OLD_URL: other!.urlOf("platform"), NEW_URL: spare.urlOf("platform") };
+    await sh('pg_dump "$OLD_URL" | psql --quiet --set=ON_ERROR_STOP=1 "$NEW_URL"', urls);
+    expect(await queryOnce(urls.NEW_URL, IS_COPY)).toEqual([{ is_copy: true }]);
   });
 
   test("by a move of the application's database, after retention has emptied its outbox", async () => {

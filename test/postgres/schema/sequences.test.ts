@@ -47,9 +47,7 @@ test("every sequence is covered, and every table has the primary key that logica
   expect(covered[0]).toBe('delivery."position"');
   expect(
     await values(
-      // Logical replication leaves out materialized views.
-      `select relname from pg_stat_user_tables where relid not in (select indrelid from pg_index where indisprimary)
-      and relid not in (select oid from pg_class where relkind = 'm')`,
+      "select relname from pg_stat_user_tables where relid not in (select indrelid from pg_index where indisprimary)",
     ),
   ).toEqual([]);
 });

@@ -2,31 +2,67 @@
 
 CREATE SCHEMA admin;
 
+CREATE TYPE admin.mark AS ENUM (
+);
+COMMENT ON TYPE admin.mark IS 'Only its oid matters. Loading a dump gives it another oid, whereas a replica and pg_upgrade keep it.';
+
 CREATE FUNCTION admin.become_original(new_place text) RETURNS void
     LANGUAGE plpgsql
     AS $$
 begin
-  if not (select relispopulated from pg_class where oid = 'admin.dump_load'::regclass) then
-    refresh materialized view admin.dump_load;
+  if admin.is_copy() then
+    -- A dump that was loaded with --disable-triggers leaves an ordinary trigger, which replication does not fire.
+    alter table admin.original enable replica trigger follow_move;
+    update admin.original set mark = admin.renew_mark(), database = admin.database_oid(), is_copy = false;
   end if;
-  update admin.original set dump_load = id, place = coalesce(new_place, place), is_copy = false
-  from admin.dump_load as loaded
-  where is_copy or dump_load <> id or place is distinct from coalesce(new_place, place);
+  update admin.original set database = admin.database_oid(), place = coalesce(new_place, place)
+  where database is null or place is distinct from coalesce(new_place, place);
 end $$;
 COMMENT ON FUNCTION admin.become_original(new_place text) IS 'Makes this the installation''s own database. A null place changes none.';
+
+CREATE FUNCTION admin.database_oid() RETURNS oid
+    LANGUAGE sql STABLE
+    RETURN (SELECT pg_database.oid FROM pg_database WHERE (pg_database.datname = current_database()));
+
+CREATE FUNCTION admin.follow_move() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  -- A data-only dump is often loaded with session_replication_role = replica, which fires this trigger too.
+  if not exists (select from pg_catalog.pg_stat_subscription where pid = pg_backend_pid()) then
+    return new;
+  end if;
+  -- A copy stays a copy.
+  if new.mark is null then
+    return new;
+  end if;
+  -- The subscriber's schema came from a dump, so its mark needs renewing as in a take-over.
+  new.mark := case tg_op when 'INSERT' then admin.renew_mark() else to_regtype('admin.mark')::oid end;
+  new.database := admin.database_oid();
+  return new;
+end $$;
+COMMENT ON FUNCTION admin.follow_move() IS 'Records the subscriber''s own oids, so that a move by logical replication makes no copy.';
 
 CREATE FUNCTION admin.is_copy() RETURNS boolean
     LANGUAGE plpgsql
     AS $$
-declare
-  loaded uuid;
 begin
-  if (select relispopulated from pg_class where oid = 'admin.dump_load'::regclass) then
-    select id into loaded from admin.dump_load;
-  end if;
-  return exists (select from admin.original where is_copy or dump_load <> loaded);
+  return exists (
+    select from admin.original
+    where is_copy or (mark = to_regtype('admin.mark')) is not true or database <> admin.database_oid());
 end $$;
 COMMENT ON FUNCTION admin.is_copy() IS 'Whether this database is a copy that has not taken over from its original.';
+
+CREATE FUNCTION admin.renew_mark() RETURNS oid
+    LANGUAGE plpgsql
+    AS $$
+begin
+  drop type if exists admin.mark;
+  create type admin.mark as enum ();
+  comment on type admin.mark is 'Only its oid matters. Loading a dump gives it another oid, whereas a replica and pg_upgrade keep it.';
+  return to_regtype('admin.mark');
+end $$;
+COMMENT ON FUNCTION admin.renew_mark() IS 'Gives admin.mark a new oid, and returns that oid.';
 
 CREATE FUNCTION admin.use_event_log(wanted text) RETURNS text
     LANGUAGE plpgsql
@@ -107,11 +143,6 @@ CREATE TABLE admin.database_size (
 );
 COMMENT ON TABLE admin.database_size IS 'The last and the lowest size of the database on each recent UTC day, with the settings of the worker that measured it.';
 COMMENT ON COLUMN admin.database_size.retention IS 'The retention, and the size of each table partition that it will remove. Null if events are kept forever.';
-
-CREATE MATERIALIZED VIEW admin.dump_load AS
- SELECT gen_random_uuid() AS id
-  WITH NO DATA;
-COMMENT ON MATERIALIZED VIEW admin.dump_load IS 'One random id. Loading a dump computes another, whereas a replica and pg_upgrade keep it. After a move by logical replication it is not populated.';
 
 CREATE TABLE admin.erased_item (
     id bigint NOT NULL,
@@ -219,15 +250,17 @@ COMMENT ON TABLE admin.ingest_heartbeat IS 'When a server could last accept even
 
 CREATE TABLE admin.original (
     is_only boolean DEFAULT true NOT NULL,
-    dump_load uuid NOT NULL,
     place text,
     is_copy boolean DEFAULT false NOT NULL,
+    mark oid,
+    database oid,
     CONSTRAINT original_is_only_check CHECK (is_only)
 );
 COMMENT ON TABLE admin.original IS 'One row: what tells the installation''s own database from a copy of it.';
-COMMENT ON COLUMN admin.original.dump_load IS 'The id in admin.dump_load of the installation''s own database.';
 COMMENT ON COLUMN admin.original.place IS 'Where a worker that uses Kafka or an outbox last found this database. Null if none has.';
 COMMENT ON COLUMN admin.original.is_copy IS '`weir restore` took this database for a copy.';
+COMMENT ON COLUMN admin.original.mark IS 'The oid of admin.mark in the installation''s own database. Null if Weir 0.13 took this database for a loaded dump, and it has not taken over since.';
+COMMENT ON COLUMN admin.original.database IS 'The oid of the installation''s own database. Null until a worker has run, so that an unused database can be a template.';
 
 CREATE TABLE admin.outbox_check (
     outbox text NOT NULL,
@@ -552,6 +585,10 @@ COMMENT ON INDEX admin.viewer_key_pkey IS 'Finds the key that signed a viewer to
 CREATE INDEX viewer_key_tenant_idx ON admin.viewer_key USING btree (tenant);
 COMMENT ON INDEX admin.viewer_key_tenant_idx IS 'Finds a tenant''s keys, to sign a token or to revoke them.';
 COMMENT ON INDEX admin.worker_fault_pkey IS 'Finds a worker''s row to refresh or delete it.';
+
+CREATE TRIGGER follow_move BEFORE INSERT OR UPDATE ON admin.original FOR EACH ROW EXECUTE FUNCTION admin.follow_move();
+
+ALTER TABLE admin.original ENABLE REPLICA TRIGGER follow_move;
 
 CREATE TRIGGER require_version BEFORE UPDATE OF owner ON admin.erasure FOR EACH ROW WHEN ((new.owner IS NOT NULL)) EXECUTE FUNCTION delivery.require_version();
 
