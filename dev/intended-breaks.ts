@@ -22,6 +22,12 @@ export const INTENDED_BREAKS: readonly IntendedBreak[] = [
     edits: [{ file: "test/docs/tutorials.release.test.ts", from: "node --import tsx ", to: "node " }],
   },
   {
+    step: "A webhook's `secret_url` is optional",
+    api: [
+      'Field "11" with name "secret_url" on message "Webhook" changed cardinality from "optional with implicit presence" to "optional with explicit presence".',
+    ],
+  },
+  {
     step: "The RPC `StartRecovery` is gone",
     api: [
       'Previously present RPC "StartRecovery" on service "DeliveryService" was deleted.',

@@ -37,13 +37,14 @@ export const SETTINGS: readonly Setting[] = [
       .implies({ secretUrl: true }),
     readVariable,
   ),
-  {
-    ...setting(
-      "webhook.secret_url",
-      flag("--secret-url", "encrypt the URL, and show only its origin (automatic if it has a token)"),
-    ),
-    off: "show the URL, which must be given again",
-  },
+  setting(
+    "webhook.secret_url",
+    flag("--secret-url", "encrypt the URL, and show only its origin (automatic if it has a token)"),
+  ),
+  setting(
+    "webhook.secret_url",
+    flag("--no-secret-url", "show the URL that you give, even if it seems to have a token"),
+  ),
   setting(
     "sqs.queue_url",
     flag("--sqs <queue-url>", "send each event to this Amazon SQS queue (see docs/guides/sqs.md)").conflicts([

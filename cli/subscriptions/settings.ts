@@ -1,5 +1,4 @@
 import { type Subscription, type WeirDeliveryClient } from "../../sdk/deliveries.ts";
-import { urlHasToken } from "../../lib/frontend/deliveries/urls.ts";
 import { type ExpectationKind } from "../../lib/frontend/deliveries/expectations.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { UsageError } from "../command/usage-error.ts";
@@ -86,8 +85,6 @@ export async function toSubscription(
   for (const { path, option, read } of given(settings))
     setField(fields, pathIn(kind, path), await read(settings[option.attributeName()] as never, option.long!));
   if (kind === "webhook") {
-    if (settings["secretUrl"] === false && urlHasToken((fields[kind] as { url?: string }).url ?? ""))
-      throw new UsageError("The URL seems to contain a token, so it stays secret. Remove --no-secret-url.");
     const { headers = {}, eventHeaders = {} } = stored?.case === kind ? stored.value : {};
     const combined = {
       headers: await mergeHeaders(settings, Object.keys(headers)),

@@ -181,7 +181,7 @@ test("apply does not undo the rotation of an extra signature's secret", async ()
   expect(await isSignedWith("s3cret-1")).toBe(true);
 });
 
-test("a URL with a token is kept as a secret, unless it is stored as a visible one", async () => {
+test("a URL with a token is kept as a secret, unless it is stored as a visible one or the user chooses to show it", async () => {
   await using receiver = await startReceiver();
   const { origin } = new URL(receiver.url);
   const url = (letter: string) => `${origin}/services/T0/B0/s3cret${letter.repeat(18)}`;
@@ -190,12 +190,13 @@ test("a URL with a token is kept as a secret, unless it is stored as a visible o
   const secret = { url: origin, secretUrl: true };
   await weir(`create flag --tenant chat --signature ed25519 --webhook ${url("A")}`);
   expect(await webhookOf("flag")).toMatchObject(secret);
-  expect(await weir(`update flag --tenant chat --webhook ${url("A")} --no-secret-url`)).toMatchObject({
-    code: 2,
-    stderr: expect.stringContaining("seems to contain a token") as string,
-  });
+  const harmless = `${origin}/?key=orders`;
+  await weir(`update flag --tenant chat --webhook ${harmless} --no-secret-url`);
+  expect(await webhookOf("flag")).toMatchObject({ url: harmless });
+  await weir(`create shown --tenant chat --signature ed25519 --webhook ${harmless} --no-secret-url`);
+  expect(await webhookOf("shown")).toMatchObject({ url: harmless });
   await weir(`create moved --tenant chat --signature ed25519 --webhook ${receiver.url}`);
-  expect(await webhookOf("moved")).toMatchObject({ url: receiver.url, secretUrl: false });
+  expect(await webhookOf("moved")).toMatchObject({ url: receiver.url });
   await weir(`update moved --tenant chat --webhook ${url("A")}`);
   expect(await webhookOf("moved")).toMatchObject(secret);
 
@@ -208,13 +209,18 @@ test("a URL with a token is kept as a secret, unless it is stored as a visible o
     expect(origin + receiver.requests.at(-1)!.path).toBe(url(letter));
   }
 
+  const shown = fileOf("chat", `filed: {webhook: {url: '${harmless}', secret_url: false}}`);
+  expect((await apply(shown)).stdout).toMatch(/^Changed /);
+  expect(await apply(shown)).toMatchObject(NOTHING);
+  expect(await webhookOf("filed")).toMatchObject({ url: harmless });
+
   await apply(fileOf("chat", `earlier: {webhook: {url: '${receiver.url}'}}`));
   await queryOnce(
     fixture.weir.databaseUrl,
     `update delivery.subscription set destination = destination || '{"url": "${url("A")}"}' where id = 'chat/earlier'`,
   );
   expect(await apply(file("earlier", "A"))).toMatchObject(NOTHING);
-  expect(await webhookOf("earlier")).toMatchObject({ url: url("A"), secretUrl: false });
+  expect(await webhookOf("earlier")).toMatchObject({ url: url("A") });
   expect((await weir("export --tenant chat")).stdout).toContain("SUBSCRIPTION_CHAT_EARLIER_URL");
 });
 

@@ -117,6 +117,22 @@ describe("a tenant", () => {
     await expect.poll(() => receiver.requests[0]?.body.toString()).toContain(`"${PLACED}: orders/chat-1"`);
   });
 
+  it("hides a URL that seems to contain a token, unless the tenant chooses to show it", async () => {
+    await using receiver = await startReceiver();
+    const page = await openPortal("umbrella", `reference?type=${PLACED}`);
+    await page.getByRole("link", { name: "Add endpoint" }).click();
+    const isSecret = page.getByLabel("The URL is a credential");
+    await page.getByLabel("Endpoint URL").fill(`${receiver.url}?country_code=DE`);
+    expect(await isSecret.isChecked()).toBe(false);
+    await page.getByLabel("Endpoint URL").fill(`${receiver.url}?key=orders`);
+    await expect.poll(() => isSecret.isChecked()).toBe(true);
+    await isSecret.uncheck();
+    await button(page, "Add endpoint").click();
+    await button(page, "I have saved it").click();
+    await expectText(page, "No deliveries yet");
+    await expectText(page, "?key=orders");
+  });
+
   it("reads a failed delivery's request and response, retries it, and resends the rest", async () => {
     await using receiver = await startReceiver(
       (_, response) => void response.writeHead(400).end(HOSTILE_HTML),

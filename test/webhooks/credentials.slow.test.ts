@@ -187,12 +187,34 @@ describe("moving in", () => {
     expect(receiver.requests).toMatchObject([{ path: "/T1/hunter2?key=hunter2" }]);
 
     expect(await update(hook, { url: `${origin}/new/hunter2` })).toMatchObject({ url: origin });
-    expect(await fieldsOf(update(hook, {}, "secret_url"))).toEqual(["url"]);
+    expect(await fieldsOf(update(hook, { secretUrl: false }, "secret_url"))).toEqual(["url"]);
     await test(hook);
     expect(receiver.requests.at(-1)!.path).toBe("/new/hunter2");
-    expect(await update(hook, { url: receiver.url }, "url", "secret_url")).toMatchObject({
+    expect(await update(hook, { url: receiver.url, secretUrl: false }, "url", "secret_url")).toMatchObject({
       url: receiver.url,
     });
+  });
+
+  it("reveals a URL only to obey a choice, and never for a client that says nothing", async () => {
+    const origin = `http://${CLOSED_ADDRESS}`;
+    const secret = { url: origin, secretUrl: true };
+    const hook = await fixture.webhook({ url: `${origin}/hunter2`, secretUrl: true });
+    // A client of 0.13.0 names the field in its mask, and cannot send false.
+    for (const url of [origin, `${origin}/hunter2`, `${origin}/hunter2?version=2`])
+      expect(await update(hook, { url }, "url", "secret_url")).toMatchObject(secret);
+
+    const url = `${origin}/?key=orders`;
+    expect(await update(hook, { url, secretUrl: false }, "url", "secret_url")).toMatchObject({ url });
+    expect(await update(hook, { url }, "url", "secret_url")).toMatchObject({ url });
+
+    // The choice was for that URL, so a response that is sent back with another URL does not repeat it.
+    const { subscription } = await api().getSubscription({ name: hook.name });
+    Object.assign(subscription!.destination.value!, { url: `${origin}/?key=hunter2` });
+    const changed = await api().updateSubscription({
+      subscription: subscription!,
+      updateMask: { paths: ["*"] },
+    });
+    expect(changed.subscription!.destination.value).toMatchObject(secret);
   });
 });
 

@@ -94,7 +94,7 @@ export function maskFor(wanted: Subscription): string[] {
 /** The settings that are set, by formatted path. They include the secrets that a response leaves empty. */
 export function settingsOf(subscription: Subscription): Map<string, Setting> {
   const { destination } = subscription;
-  const hasSecretUrl = destination.case === "webhook" && destination.value.secretUrl;
+  const hasSecretUrl = destination.case === "webhook" && destination.value.secretUrl === true;
   const settings = new Map<string, Setting>();
 
   function add(path: Path, field: DescField, json: JsonValue): void {
@@ -106,7 +106,8 @@ export function settingsOf(subscription: Subscription): Map<string, Setting> {
     for (const field of writableFields(message)) {
       const path = [...parent, field.name];
       const value = json[field.name];
-      if (value === undefined) {
+      // A response leaves out a field that is false, even if the request has set it.
+      if (value === undefined || value === false) {
         if (isLeftEmpty(field, json)) add(path, field, "");
       } else if (isGroup(field)) addAll(field.message!, value as JsonObject, path);
       else if (field.fieldKind !== "map") add(path, field, value);

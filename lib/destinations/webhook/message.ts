@@ -43,7 +43,8 @@ export function toWebhookMessage(webhook: WebhookDestination): DestinationMessag
     ...toLimitFields(webhook),
     handshake,
     template: webhook.template ?? "",
-    secretUrl: webhook.secretUrlId !== undefined,
+    // False would be a choice if it came back in an update, and would reveal the token of a new URL.
+    secretUrl: webhook.secretUrlId === undefined ? undefined : true,
     oauth: oauth && { ...oauth, audience: oauth.audience ?? "", resource: oauth.resource ?? "" },
     tls: tls && { ca: tls.ca ?? "", clientCertificate: tls.clientCertificate ?? "" },
     extraSignature: extraSignature && {
@@ -172,7 +173,8 @@ function readUrl(
   const stored = before?.secrets.url;
   const url = stored !== undefined && message.url === originOf(stored) ? stored : message.url;
   // A URL that is stored as a visible one stays visible.
-  if (message.secretUrl || (urlHasToken(url) && url !== before?.destination.url))
+  const isNewWithToken = url !== before?.destination.url && urlHasToken(url);
+  if (message.secretUrl ?? (stored !== undefined || isNewWithToken))
     return { url, secretUrlId: url === stored ? before!.destination.secretUrlId : randomUUID() };
   if (url !== message.url) check("url", "The stored URL is secret. To make it visible, enter it again.");
   return { url, secretUrlId: undefined };

@@ -9,7 +9,12 @@ import { problemsOf } from "../../filter/conditions.ts";
 import { useParams } from "../../lib/url-state.ts";
 import { RateField } from "../../subscriptions/destinations/limits.tsx";
 import { isFifo, QueueFields } from "../../subscriptions/destinations/sqs.tsx";
-import { STARTERS, TemplateField, UrlField } from "../../subscriptions/destinations/webhook.tsx";
+import {
+  SecretUrlField,
+  STARTERS,
+  TemplateField,
+  UrlField,
+} from "../../subscriptions/destinations/webhook.tsx";
 import { CredentialFields } from "../../subscriptions/destinations/webhook-credentials.tsx";
 import { type Draft, draftOf } from "../../subscriptions/destinations/draft.ts";
 import { useDebounced } from "../../lib/use-debounced.ts";
@@ -160,6 +165,7 @@ function Form({ types, type, back, original }: FormProps) {
               }
             />
           )}
+          {!isQueue && <SecretUrlField {...fields} />}
           {original === undefined && isFifo(draft) && (
             <Notice>
               We send related events to a FIFO queue one at a time, so that they arrive in order.
@@ -249,8 +255,9 @@ function newDraft(): Draft {
 function presetOf(receiver: Receiver, defaultFormat: WebhookFormat): Partial<Draft> {
   // A draft with a template is for a chat tool, so the server is left to fill in the operator's.
   const format = defaultFormat === WebhookFormat.TEMPLATE ? WebhookFormat.UNSPECIFIED : defaultFormat;
-  if (receiver === "server") return { kind: "webhook", format, template: "", secretUrl: false };
+  if (receiver === "server") return { kind: "webhook", format, template: "", secretUrl: undefined };
   // The format chooses the example, and a queue gets the whole event whatever the defaults for webhooks are.
-  if (receiver === "sqs") return { kind: "sqs", format: WebhookFormat.JSON, template: "", secretUrl: false };
+  if (receiver === "sqs")
+    return { kind: "sqs", format: WebhookFormat.JSON, template: "", secretUrl: undefined };
   return { kind: "webhook", format: WebhookFormat.TEMPLATE, template: STARTERS[receiver], secretUrl: true };
 }

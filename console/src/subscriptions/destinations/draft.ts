@@ -61,7 +61,8 @@ export function draftOf(subscription?: Subscription) {
     match: subscription?.expect?.match ?? "",
 
     url: webhook?.url ?? "",
-    secretUrl: webhook?.secretUrl ?? false,
+    /** Undefined leaves the choice to the server. */
+    secretUrl: webhook?.secretUrl,
     /** An existing signing secret, for a new webhook. */
     secret: "",
     hasOAuth: webhook?.oauth !== undefined,

@@ -112,11 +112,7 @@ function WebhookFields(props: FieldsProps) {
   return (
     <>
       <UrlField fields={props} placeholder="https://example.com/webhooks" />
-      <Checkbox
-        label="The URL is a credential: show only its origin from now on"
-        checked={draft.secretUrl || (urlHasToken(draft.url) && draft.url !== props.stored?.url)}
-        onChange={(secretUrl) => change({ secretUrl })}
-      />
+      <SecretUrlField {...props} />
       <div className="field-row">
         <Select
           label="Format"
@@ -164,6 +160,18 @@ export function UrlField({
           : hint
       }
       error={errorAt("webhook.url")}
+    />
+  );
+}
+
+/** Whether the URL is secret. Until the user chooses, it shows what the server will decide. */
+export function SecretUrlField({ draft, stored, change }: FieldsProps) {
+  const isNewWithToken = draft.url !== stored?.url && urlHasToken(draft.url);
+  return (
+    <Checkbox
+      label="The URL is a credential: show only its origin from now on"
+      checked={draft.secretUrl ?? isNewWithToken}
+      onChange={(secretUrl) => change({ secretUrl })}
     />
   );
 }
