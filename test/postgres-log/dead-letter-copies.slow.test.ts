@@ -3,6 +3,9 @@ import { expect, test } from "vitest";
 
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { createCopier } from "#event-log/dead-letters/copies.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
 
 import { openDatabase } from "../support/postgres/fixture.ts";
 import { publish, sql, usePoisoned } from "../support/server/poison.ts";
@@ -94,4 +97,79 @@ test("a forgotten worker of 0.5.0 can neither delete a dead letter that has no c
   expect(await kept()).toEqual({ isInLog: false, copies: 1 });
   await suite.clients.erasures.startErasure({ filter: "id = other", reason: "asked", dryRun: false });
   await expect(old.query("update admin.erasure set owner = 'old'")).rejects.toThrow("Stop this process");
+});
+
+/** Does what the workers and the status do with dead letters every minute, and returns the number of unresolved ones. */
+function createMinute(db: Database, log: ReturnType<typeof openLogAt>): () => Promise<bigint> {
+  const copy = createCopier(db, log.admin, log.topics[1]);
+  const of = { group: suite.group, topic: suite.weir.topic, letterTopic: POSTGRES_TOPICS.deadLetters };
+  return async () => {
+    await copy(NEVER);
+    await log.applyRetention!(suite.group, NEVER);
+    const { partitions } = await countDeadLetters(db, of);
+    return partitions.reduce((sum, { unresolved }) => sum + unresolved, 0n);
+  };
+}
+
+test("an idle minute reads no dead letter, and the next dead letter is still copied and counted", async () => {
+  await using db = openDatabase(suite.weir.databaseUrl);
+  await using log = openLogAt(suite.weir.databaseUrl, {
+    ...POSTGRES_TOPICS,
+    deadLettersRetentionMs: 30 * 86_400_000,
+  });
+  const minute = createMinute(db, log);
+  await poison("waiting");
+  await minute();
+  const unresolved = await minute();
+  const { copies } = await kept();
+
+  // Without this column, every statement that looks for unresolved dead letters fails.
+  await db.pool.query("alter table consumer.dead_letter rename resolved_at to hidden");
+  try {
+    expect(await minute()).toBe(unresolved);
+  } finally {
+    await db.pool.query("alter table consumer.dead_letter rename hidden to resolved_at");
+  }
+
+  await poison("next");
+  expect(await minute()).toBe(unresolved + 1n);
+  expect(await kept()).toMatchObject({ copies: copies + 1 });
+});
+
+test("a change that commits late, and a dead letter that was only locked, are not missed", async () => {
+  await using db = openDatabase(suite.weir.databaseUrl);
+  await using log = openLogAt(suite.weir.databaseUrl, POSTGRES_TOPICS);
+  const minute = createMinute(db, log);
+  await minute();
+  const { copies } = await kept();
+  const isPoisoned = `partition = 0 and "offset" = ${await poison("locked")}`;
+  await transaction(db, async (tx) => {
+    await tx.query({ text: `select from consumer.dead_letter where ${isPoisoned} for update` });
+    await minute();
+    expect(await kept()).toMatchObject({ copies });
+  });
+  const unresolved = await minute();
+  expect(await kept()).toMatchObject({ copies: copies + 1 });
+
+  await transaction(db, async (tx) => {
+    await tx.query({ text: `update consumer.dead_letter set resolved_at = now() where ${isPoisoned}` });
+    expect(await minute()).toBe(unresolved);
+  });
+  expect(await minute()).toBe(unresolved - 1n);
+});
+
+test("a dead letter whose copying has failed is copied although nothing else changes", async () => {
+  await using db = openDatabase(suite.weir.databaseUrl);
+  await using log = openLogAt(suite.weir.databaseUrl, POSTGRES_TOPICS);
+  const copy = createCopier(db, log.admin, log.topics[1]);
+  await copy(NEVER);
+  const { copies } = await kept();
+  await poison("unlucky");
+  await db.pool.query("alter table event_log.dead_letter_copy add constraint refuse check (false) not valid");
+  await expect(copy(NEVER)).rejects.toThrow("refuse");
+  await db.pool.query("alter table event_log.dead_letter_copy drop constraint refuse");
+  // The first call finishes the interrupted pass.
+  await copy(NEVER);
+  await copy(NEVER);
+  expect(await kept()).toMatchObject({ copies: copies + 1 });
 });

@@ -9,6 +9,7 @@ import { orm, type Queryable } from "#postgres/db/orm.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type IndexedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
 import { IS_UNRESOLVED } from "#postgres/dead-letters/resolution.ts";
+import { readIndexVersion } from "#postgres/dead-letters/version.ts";
 import { deadLetters } from "#postgres/schema/tables/dead-letters.ts";
 
 import { type Admin, type ReceivedRecord, type TopicPartition } from "../log.ts";
@@ -21,6 +22,8 @@ import { createDeadLetterBulkReader } from "./bulk-reader.ts";
 
 /** How long one round may copy, so that a backlog does not hold up the other maintenance. */
 const ROUND_MS = 10_000;
+/** How soon a record that the topic did not have is looked for again, in case it was missing only for a while. */
+const RETRY_MISSING_MS = 3_600_000;
 const PAGE_ROWS = 1_000;
 const FETCH_BYTES = 1_048_576;
 
@@ -42,22 +45,38 @@ from consumer.dead_letter, set_config('synchronous_commit', 'off', true)
 where ${IS_NAMED} and recorded_at = $5 and ${IS_UNRESOLVED} for share of dead_letter skip locked
 on conflict do nothing`;
 
+/** One pass over the index, which can take several rounds. */
+interface Pass {
+  /** The version of the index when the pass began. */
+  readonly version: string | undefined;
+  /** The last position in the dead-letter topic that the pass has handled. */
+  after: { readonly partition: number; readonly offset: bigint };
+  /** When another pass is due even if the index has not changed, on the monotonic clock. */
+  repeatAt: number;
+}
+
 /**
  * Returns a function that copies the unresolved dead letters that have no copy, for about ten seconds. Each call continues
  * where the last one stopped, so a record that cannot be read does not block the others. Several workers can run it at once.
+ * Once everything is copied, a call reads no dead letter until the index changes.
  */
 export function createCopier(
   db: Database,
   admin: Admin,
   topic: Pick<Topic, "name" | "partitions">,
 ): (signal: AbortSignal) => Promise<void> {
-  const first = { partition: 0, offset: -1n };
-  let after = first;
+  let unfinished: Pass | undefined;
+  let finished: Pass | undefined;
   return async (signal) => {
+    const version = await readIndexVersion(db);
+    const isUnchanged = version !== undefined && version === finished?.version;
+    if (isUnchanged && performance.now() < finished!.repeatAt) return;
+    unfinished ??= { version, after: { partition: 0, offset: -1n }, repeatAt: Infinity };
+    const pass = unfinished;
     const until = performance.now() + ROUND_MS;
     const reader = createDeadLetterBulkReader(admin, topic);
     for (let count = PAGE_ROWS; count === PAGE_ROWS;) {
-      const isAhead = sql`(letter_partition, letter_offset) > (${after.partition}, ${after.offset})`;
+      const isAhead = sql`(letter_partition, letter_offset) > (${pass.after.partition}, ${pass.after.offset})`;
       const rows = await orm(db.pool)
         .select()
         .from(deadLetters)
@@ -65,8 +84,11 @@ export function createCopier(
         .orderBy(sql`letter_partition, letter_offset, recorded_at desc`)
         .limit(PAGE_ROWS);
       for (const row of rows) {
-        after = { partition: row.letterPartition!, offset: row.letterOffset! };
-        const read = await reader.read({ ...row, letterPosition: { ...after, topic: row.letterTopic } });
+        pass.after = { partition: row.letterPartition!, offset: row.letterOffset! };
+        // The next pass checks this copy, because an error or a lock may prevent it, or a crash may undo it.
+        const { repeatAt } = pass;
+        pass.repeatAt = 0;
+        const read = await reader.read({ ...row, letterPosition: { ...pass.after, topic: row.letterTopic } });
         const indexed = {
           ...row,
           valueSize: row.valueSize ?? undefined,
@@ -79,12 +101,13 @@ export function createCopier(
             encodeTimestamptz(row.recordedAt),
             encodeBatch([record]),
           ]);
-        }
+        } else pass.repeatAt = Math.min(repeatAt, performance.now() + RETRY_MISSING_MS);
         if (signal.aborted || performance.now() >= until) return;
       }
       count = rows.length;
     }
-    after = first;
+    finished = pass;
+    unfinished = undefined;
   };
 }
 

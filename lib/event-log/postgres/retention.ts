@@ -25,6 +25,12 @@ exists (
 const HAS_SKIPPED = `
 select from event_log.partition as p where p.topic = $1 and exists (${SKIPS} and to_offset > p.start_offset) limit 1`;
 
+const STARTS_WITH_EXPIRED = `
+select from event_log.partition as p join event_log.topic as t on t.name = p.topic
+where p.topic = $1 and p.partition = $2 and now() - t.retention_ms * interval '1 ms' > (
+  select appended_at from event_log.batch where partition_id = p.id and end_offset > p.start_offset order by end_offset limit 1
+)`;
+
 // A log loses records only at its start, so the chunk ends before the first batch that must stay. The partition's row, which
 // appends need, is locked last, and so only for the commit. A crash that undoes that commit does no harm.
 const DELETE_EXPIRED = `
@@ -62,6 +68,9 @@ export async function applyRetention(
   const { name: topic, holds, skippedRetentionMs = 0 } = layout;
   const stored = holds === "events" ? await readCommitted(db, group, topic) : undefined;
   for (const [partition, { start, end }] of await readRanges(db, topic)) {
+    // Looking for a dead letter without a copy reads all the unresolved ones, so it waits until there is something to delete.
+    if (stored === undefined && (await db.pool.query(STARTS_WITH_EXPIRED, [topic, partition])).rowCount === 0)
+      continue;
     const keepFrom =
       stored === undefined
         ? ((await findUncopied(db, { topic, partition, offset: start })) ?? end)

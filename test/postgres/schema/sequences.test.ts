@@ -43,7 +43,11 @@ beforeEach(async () => {
 
 test("every sequence is covered, and every table has the primary key that logical replication needs", async () => {
   const covered = (await listSequences(client)).map(({ sequence }) => sequence);
-  expect(new Set(covered)).toEqual(new Set(await values("select seqrelid::regclass::text from pg_sequence")));
+  // This sequence fills no column, so it cannot be behind one.
+  const unstored = "consumer.dead_letter_version";
+  expect(new Set([...covered, unstored])).toEqual(
+    new Set(await values("select seqrelid::regclass::text from pg_sequence")),
+  );
   expect(covered[0]).toBe('delivery."position"');
   expect(
     await values(

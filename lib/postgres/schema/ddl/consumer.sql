@@ -2,6 +2,14 @@
 
 CREATE SCHEMA consumer;
 
+CREATE FUNCTION consumer.advance_dead_letter_version() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  perform nextval('consumer.dead_letter_version');
+  return null;
+end $$;
+
 CREATE FUNCTION consumer.check_assumption(holds boolean, change text) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -214,6 +222,14 @@ COMMENT ON COLUMN consumer.dead_letter.first_offset IS 'With first_partition: th
 COMMENT ON COLUMN consumer.dead_letter.resolved_by IS 'The subject of the token that dismissed it. Null if it was superseded.';
 COMMENT ON COLUMN consumer.dead_letter.erased_at IS 'When it was erased. The row then only accounts for its offset, and is neither listed nor replayed.';
 COMMENT ON COLUMN consumer.dead_letter.tenant IS 'The tenant of a conflict. Erasing the event that it conflicts with clears it only if that has the same tenant.';
+
+CREATE SEQUENCE consumer.dead_letter_version
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+COMMENT ON SEQUENCE consumer.dead_letter_version IS 'Advances with each statement that writes consumer.dead_letter, so that periodic work can skip an unchanged table. Its value is never stored.';
 
 CREATE TABLE consumer.expired_range (
     log_since timestamp with time zone NOT NULL,
@@ -498,6 +514,8 @@ COMMENT ON INDEX consumer.skip_pkey IS 'Finds the skips that overlap a range of 
 CREATE INDEX skip_unread_idx ON consumer.skip USING btree (group_id) WHERE (kind <> 'NO_RECORD'::text);
 COMMENT ON INDEX consumer.skip_unread_idx IS 'Finds the ranges that a consumer group skipped although they had records, for a journey that finds no event.';
 COMMENT ON INDEX consumer.watermark_pkey IS 'Finds the watermark of a topic.';
+
+CREATE TRIGGER advance_version AFTER INSERT OR DELETE OR UPDATE OR TRUNCATE ON consumer.dead_letter FOR EACH STATEMENT EXECUTE FUNCTION consumer.advance_dead_letter_version();
 
 CREATE TRIGGER delete_copy AFTER UPDATE ON consumer.dead_letter FOR EACH ROW WHEN (((old.replayed_at IS NULL) AND (old.resolved_at IS NULL) AND ((new.replayed_at IS NOT NULL) OR (new.resolved_at IS NOT NULL) OR ((new.letter_topic <> old.letter_topic) OR (new.letter_partition <> old.letter_partition) OR (new.letter_offset <> old.letter_offset) OR (new.recorded_at <> old.recorded_at))))) EXECUTE FUNCTION event_log.delete_dead_letter_copy();
 
