@@ -18,13 +18,14 @@ export interface DatabaseUrl {
   readonly host: string;
   /** The database's name, with its percent-encoding. It may be "". */
   readonly database: string;
-  readonly parameters: Values;
+  /** A parameter that is repeated has its last value, as in libpq and pg. */
+  readonly parameters: Readonly<Record<string, string>>;
 }
 
 /** Reads a PostgreSQL URL. The parts of one that cannot be parsed are empty. */
 export function readDatabaseUrl(url: string): DatabaseUrl {
   const parsed = parse(url);
-  const parameters: Values = Object.fromEntries(parsed?.searchParams ?? []);
+  const parameters = Object.fromEntries(parsed?.searchParams ?? []);
   return {
     host: parameters["host"] || parsed?.host || "",
     database: parsed?.pathname.slice(1) ?? "",

@@ -8,12 +8,13 @@ import {
   ignoredVariables,
   isMalformed,
   ONE_HOST_RULE,
+  readDatabaseUrl,
   VALID_URL_RULE,
 } from "#core/database-url.ts";
 import { CERTIFICATES_RULE, readCertificates } from "#core/tls.ts";
 
 import { type Demands, guardLogin, readDemands } from "./demands.ts";
-import { parametersOf, resolveTls, TlsError, tlsRemedy } from "./tls.ts";
+import { resolveTls, TlsError, tlsRemedy } from "./tls.ts";
 
 const END_TIMEOUT_MS = 2_000;
 
@@ -34,7 +35,7 @@ export class Client extends pg.Client {
       if (hasSeveralHosts(connectionString)) throw new Error(`The database URL ${ONE_HOST_RULE}`);
       if (isMalformed(connectionString)) throw new Error(`The database URL ${VALID_URL_RULE}`);
       const isSocket = /^(\/|%2f)/i.test(hostOf(connectionString) || (process.env["PGHOST"] ?? ""));
-      demands = readDemands(parametersOf(connectionString), process.env, isSocket);
+      demands = readDemands(readDatabaseUrl(connectionString).parameters, process.env, isSocket);
       tls = resolveTls(connectionString, readAuthorities(), process.env["PGSSLMODE"], demands);
     } catch (error) {
       invalid = error as Error;
@@ -90,10 +91,7 @@ export function isUnverified(url: string): boolean {
 
 /** A warning for each of libpq's parameters in this URL, and each of its variables, that a connection ignores. */
 export function warningsFor(url: string): string[] {
-  return [
-    ...ignoredParameters(Object.fromEntries(parametersOf(url)), "the URL"),
-    ...ignoredVariables(process.env),
-  ];
+  return [...ignoredParameters(readDatabaseUrl(url).parameters, "the URL"), ...ignoredVariables(process.env)];
 }
 
 function readAuthorities(): string | undefined {

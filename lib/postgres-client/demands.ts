@@ -1,5 +1,7 @@
 import type pg from "pg";
 
+import { type DatabaseUrl } from "#core/database-url.ts";
+
 /** What a URL, or else libpq's variable for each parameter, demands of a connection. pg reads none of these. */
 export interface Demands {
   readonly needsBinding: boolean;
@@ -17,11 +19,15 @@ const METHODS = new RegExp(`^(!?)${METHOD}(,\\1${METHOD})*$`);
  * @param isSocket whether the host is a Unix socket, which never has TLS.
  * @throws if a value is invalid or cannot be met. The message does not repeat it.
  */
-export function readDemands(parameters: URLSearchParams, env: NodeJS.ProcessEnv, isSocket: boolean): Demands {
+export function readDemands(
+  parameters: DatabaseUrl["parameters"],
+  env: NodeJS.ProcessEnv,
+  isSocket: boolean,
+): Demands {
   const read = (name: string, variable: string, valid: RegExp, rule: string): string => {
-    const value = parameters.getAll(name).at(-1) ?? env[variable] ?? "";
+    const value = parameters[name] ?? env[variable] ?? "";
     if (value === "" || valid.test(value)) return value;
-    throw new Error(`${parameters.has(name) ? `${name} in the database URL` : variable} must be ${rule}`);
+    throw new Error(`${name in parameters ? `${name} in the database URL` : variable} must be ${rule}`);
   };
   read(
     "gssencmode",
@@ -47,7 +53,7 @@ export function readDemands(parameters: URLSearchParams, env: NodeJS.ProcessEnv,
     /^TLSv1(\.[123])?$/i,
     "a version such as TLSv1.3",
   );
-  const requiresSsl = parameters.get("requiressl") ?? (env["PGSSLMODE"] ? "" : env["PGREQUIRESSL"]);
+  const requiresSsl = parameters["requiressl"] ?? (env["PGSSLMODE"] ? "" : env["PGREQUIRESSL"]);
   return {
     needsBinding: binding === "require",
     needsTls: !isSocket && (binding === "require" || requiresSsl === "1"),

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { type ConnectionOptions, createSecureContext, getCACertificates, type SecureContext } from "node:tls";
 import type pg from "pg";
 
+import { readDatabaseUrl } from "#core/database-url.ts";
 import { publicTextOf } from "#core/public-text.ts";
 import { isUntrustedCertificate, skipsVerification } from "#core/tls.ts";
 
@@ -25,9 +26,10 @@ export function resolveTls(
   defaultMode: string | undefined,
   { needsTls, needsTls13 }: Demands,
 ): pg.ClientConfig {
-  const rest = parametersOf(url);
+  const { parameters } = readDatabaseUrl(url);
   const { ssl, sslmode, sslrootcert, sslcert, sslkey, sslpassword, sslnegotiation, uselibpqcompat } =
-    Object.fromEntries(rest);
+    parameters;
+  const rest = new URLSearchParams(parameters);
   const isRewritten = PARAMETERS.some((name) => rest.has(name));
   for (const name of PARAMETERS) rest.delete(name);
   const config = {
@@ -67,11 +69,6 @@ export function resolveTls(
       ...(check === "authority" && { checkServerIdentity: () => undefined }),
     },
   };
-}
-
-/** The parameters of a URL. pg also accepts text that the URL class rejects, such as a user without a host. */
-export function parametersOf(url: string): URLSearchParams {
-  return new URLSearchParams(/\?([^#]*)/.exec(url)?.[1]);
 }
 
 function read(parameter: string, path: string): Buffer {
