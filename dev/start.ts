@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Config, unknownVariables } from "#runtime/config.ts";
 import { UNSAFE_NODE } from "#runtime/versions/unsafe-node.ts";
 import { openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
-import { pasteableCommand } from "./launcher/command.ts";
+import { demoCommand, pasteableCommand } from "./launcher/command.ts";
 import { writeEnvFile } from "./launcher/env-file.ts";
 import { readEnvironment, urlHost } from "./launcher/environment.ts";
 import { chooseLocalLog } from "./launcher/event-log.ts";
@@ -123,6 +123,7 @@ async function launch(): Promise<void> {
       await startAnyDemo();
       const facts: PanelFacts = {
         command: pasteableCommand(),
+        demoCommand: demoCommand(),
         isDemo,
         url,
         hasConsole: config.console.enabled,

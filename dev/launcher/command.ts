@@ -15,6 +15,11 @@ export function pasteableCommand(): string {
   return command !== "weir" && isOurs(`${LOCAL_BIN}/weir`) ? `${LOCAL_BIN}/weir` : command;
 }
 
+/** Returns what starts Weir with the demo, as the manual has it for this kind of installation. */
+export function demoCommand(): string {
+  return IS_CLONE ? "npm start -- --demo" : `${pasteableCommand()} start --demo`;
+}
+
 /** Returns what runs this installation's `weir` command from a terminal in any folder. */
 export function commandAnywhere(): string {
   // npm and npx add node_modules/.bin to the PATH of this process only.

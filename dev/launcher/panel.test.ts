@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
 
+import { demoCommand } from "./command.ts";
 import { panel, postLine, quote, searchLine } from "./panel.ts";
 
 const facts = { command: "weir", url: "http://127.0.0.1:8080", token: "aaa.bbb.ccc" };
@@ -63,6 +64,7 @@ describe("the panel's commands for a TLS server", () => {
 describe("the panel", () => {
   const more = {
     ...facts,
+    demoCommand: demoCommand(),
     isDemo: false,
     hasConsole: true,
     workersUrl: "http://127.0.0.1:9",
@@ -94,7 +96,7 @@ describe("the panel", () => {
   });
 
   it("suggests the demo unless it is running", () => {
-    expect(panel({ ...more, oneCopy: true })).toContain("stop Weir and run: weir start --demo\n");
+    expect(panel({ ...more, oneCopy: true })).toContain("stop Weir and run: npm start -- --demo\n");
     expect(panel({ ...more, oneCopy: true, isDemo: true })).toContain("The demo is sending");
   });
 

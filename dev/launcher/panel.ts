@@ -2,6 +2,8 @@
 export interface PanelFacts {
   /** What runs the `weir` command in another terminal. */
   readonly command: string;
+  /** What starts Weir with the demo. */
+  readonly demoCommand: string;
   /** Whether the demo is running. */
   readonly isDemo: boolean;
   /** The server's base URL. */
@@ -70,10 +72,10 @@ ${searchLine(facts)}
 `;
 }
 
-function describeDemo({ command, isDemo }: PanelFacts): string {
+function describeDemo({ demoCommand, isDemo }: PanelFacts): string {
   return isDemo
     ? "The demo is sending sample events to its subscriptions and tenants. They remain after a start without --demo, until you delete them."
-    : `For sample events, subscriptions and dead letters, stop Weir and run: ${command} start --demo`;
+    : `For sample events, subscriptions and dead letters, stop Weir and run: ${demoCommand}`;
 }
 
 /** The token is in the fragment, which a browser does not send to the server. */
