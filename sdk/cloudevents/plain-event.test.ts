@@ -2,7 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 import { EventSchema, ReceiptSchema } from "../gen/weir/v1/event_pb.ts";
 import { attributeOf, dataOf } from "./read-message.ts";
-import { fromNewEvent, type NewEvent, toPlainEvent, toPlainReceipt } from "./plain-event.ts";
+import { fromNewEvent, type NewEvent, toPlainEvent, toPlainReceipt, withDerivedKey } from "./plain-event.ts";
 
 const BASE = { source: "/shop", type: "t" };
 
@@ -107,4 +107,18 @@ test.each([
   expect(event).toMatchObject({ ...BASE, time: timeText, receiveTime: "1970-01-01T00:00:01.000Z" });
   expect(event.extensions).toEqual({ tenant: "eu" });
   expect(JSON.parse(JSON.stringify(event))).toStrictEqual(event);
+});
+
+test("a derived key stays on its own event and that event's replay, and is not copied to another event", () => {
+  const suffix = "-conflict-0123456789abcdef";
+  const key = withDerivedKey({ ...BASE, id: "a" }).idempotencyKey!;
+  const keptFor = (id: string, given: string): unknown =>
+    withDerivedKey({ ...BASE, id, extensions: { weiridempotencykey: given } }).extensions![
+      "weiridempotencykey"
+    ];
+  expect(keptFor("a", key)).toBe(key);
+  expect(keptFor(`a${suffix}`, key + suffix)).toBe(key + suffix);
+  expect(keptFor("b", key)).toBeUndefined();
+  expect(keptFor("b", key + suffix)).toBeUndefined();
+  expect(keptFor("b", `order-1${suffix}`)).toBe(`order-1${suffix}`);
 });

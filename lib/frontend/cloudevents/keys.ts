@@ -1,10 +1,5 @@
 import { isCoreAttribute } from "#core/cloudevents/attributes.ts";
-import {
-  DERIVED_KEY,
-  deriveKey,
-  IDEMPOTENCY_KEY_EXTENSION,
-  withoutReplaySuffix,
-} from "#core/idempotency-key.ts";
+import { DERIVED_KEY, IDEMPOTENCY_KEY_EXTENSION, isKeyOfAnotherEvent } from "#core/idempotency-key.ts";
 import { statedAttributesOf } from "#core/store/conflict.ts";
 import { type CloudEvent } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { attributeOf } from "#sdk/cloudevents/read-message.ts";
@@ -14,12 +9,8 @@ import { attributeOf } from "#sdk/cloudevents/read-message.ts";
  * With that key, Weir would not store it.
  */
 export function withoutForeignKey(event: CloudEvent): CloudEvent {
-  const key = withoutReplaySuffix(attributeOf(event, IDEMPOTENCY_KEY_EXTENSION) ?? "");
-  if (!DERIVED_KEY.test(key)) return event;
-  const subject = attributeOf(event, "subject");
-  // A producer's own id may end like that of a replay.
-  const ownKeys = [event.id, withoutReplaySuffix(event.id)].map((id) => deriveKey(event.type, subject, id));
-  if (ownKeys.includes(key)) return event;
+  const key = attributeOf(event, IDEMPOTENCY_KEY_EXTENSION) ?? "";
+  if (!isKeyOfAnotherEvent(key, event.type, attributeOf(event, "subject"), event.id)) return event;
   const attributes = { ...event.attributes };
   delete attributes[IDEMPOTENCY_KEY_EXTENSION];
   return { ...event, attributes };

@@ -100,6 +100,16 @@ def test_only_an_id_without_a_time_or_key_gets_a_derived_key() -> None:
     assert keys == ["weir-09c3d42c98678ed1188469cd65a10d82", None, None, "own"]
 
 
+def test_the_key_of_a_replay_is_not_copied_to_another_event() -> None:
+    client = create_test_client()
+    suffix = "-conflict-0123456789abcdef"
+    key = "weir-09c3d42c98678ed1188469cd65a10d82" + suffix
+    event: weir.NewEvent = {"source": "/shop", "type": "placed", "subject": "grün", "time": datetime.now(UTC)}
+    event["extensions"] = {"weiridempotencykey": key}
+    client.publish_all([{**event, "id": "order-17" + suffix}, {**event, "id": "order-18"}])
+    assert [each.extensions.get("weiridempotencykey") for each in client.published] == [key, None]
+
+
 def test_a_handler_may_declare_a_wider_type_for_its_transaction() -> None:
     """mypy makes this check."""
 
