@@ -145,10 +145,10 @@ describe("creating a viewer token without a tenant", () => {
   });
 
   test("shows private types and events without a tenant, but none of Weir's own", async () => {
-    const note = (id: string) => sketch({ id, source: "s", type: "note.private", user: "ann" });
+    const note = (id: string) => sketch({ id, source: "s", type: "weir.note", user: "ann" });
     await site.publish(note("own"), note("sent"));
     await sql(site.weir, "update events.event set principal = 'weir:system' where id = 'own'");
-    const { search } = clientsOf(await createAs("viewers.write events.read:note*", ["note.*"]));
+    const { search } = clientsOf(await createAs("viewers.write events.read:we*", ["weir.no*"]));
     const response = await search.searchEvents({});
     expect([idsOf(response), response.total!.count]).toEqual([["sent"], 1n]);
     expect((await rejectionOf(search.getEvent({ name: "events/s:own" }))).reason).toBe("EVENT_NOT_FOUND");
