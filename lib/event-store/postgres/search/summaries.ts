@@ -9,8 +9,7 @@ import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
 import { histogramFromRollups, type HistogramRow } from "../rollups/histogram.ts";
 import { rollupFilterIfFaster } from "../rollups/matches.ts";
-import { type GroupMatches } from "./row-groups/read.ts";
-import { findInGroupsIfFaster, isWorthLoading } from "./row-groups/search.ts";
+import { findInGroupsIfFaster, type GroupMatches, isWorthLoading } from "./row-groups/search.ts";
 import { countMatches } from "./row-groups/tally.ts";
 import { selectAll } from "./sql.ts";
 import { storeStatistics } from "./planner/statistics.ts";
@@ -87,7 +86,7 @@ async function countInGroups(
   { filter, now }: SearchQuery,
   signal: AbortSignal | undefined,
 ): Promise<readonly HistogramRow[] | undefined> {
-  const query = { sets: [{ filter, fields: ["severity"] }], isTimed: true, now } as const;
+  const query = { sets: [{ filter, fields: ["severity"] }], now } as const;
   const [found] = (await findInGroupsIfFaster(db, query, signal)) ?? [];
   if (found === undefined) return undefined;
   let [first, last] = [Infinity, -Infinity];

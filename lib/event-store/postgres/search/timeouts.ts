@@ -4,7 +4,7 @@ import { read } from "#postgres/db/read.ts";
 
 import { pendingSegments } from "../log/segments.ts";
 import { MAX_TAIL } from "../rollups/counts.ts";
-import { MAX_UNGROUPED_OFFSETS } from "./row-groups/read.ts";
+import { MAX_UNGROUPED_OFFSETS } from "./row-groups/list.ts";
 
 const lagOf = (position: "grouped_offset" | "next_offset"): string =>
   `(with ${pendingSegments(position)} select sum(bound - from_offset) from segment)`;

@@ -56,6 +56,7 @@ function fill(cache: GroupCache, [part]: Kind, stored: readonly Buffer[], events
       day: 0n,
       first: 0,
       last: 1,
+      isTemporary: false,
     });
     if (part === "times") cache.addTimes(group, bytes);
     else cache.addPart(group, part, bytes);
@@ -98,4 +99,12 @@ test("the cache stays within its limit after every addition, and keeps most of w
   }
   expect(cache.bytes).toBeGreaterThan(800_000);
   expect(cache.bytes).toBe(cache.groups.values().reduce((sum, { bytes }) => sum + bytes, 0));
+});
+
+test("temporary groups, which soon become useless, never fill the cache", () => {
+  const cache = new GroupCache();
+  const header = { events: 1, day: 0n, first: 0, last: 0 };
+  cache.addGroup({ ...header, id: "stored", isTemporary: false });
+  for (let id = 1; id <= 5_000; id += 1) cache.addGroup({ ...header, id: String(id), isTemporary: true });
+  expect(["stored", "1", "5000"].map((id) => cache.groups.has(id))).toEqual([true, false, true]);
 });

@@ -6,13 +6,15 @@ import { describeGroup, sortedGroups, totalsOfAll } from "#core/aggregate/result
 import { type StoredEvent } from "#core/event.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
 import { type AggregateQuery } from "#core/store/search.ts";
-import { ALL_EVENTS, type Visibility } from "#core/tenants/visibility.ts";
+import { ALL_EVENTS, limitedToViewer, type Visibility } from "#core/tenants/visibility.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { createRollUp } from "#event-store/postgres/maintenance/roll-up.ts";
 import { aggregateGroups } from "#event-store/postgres/search/row-groups/aggregate/aggregate.ts";
 import { groupRows, STEP_BYTES } from "#event-store/postgres/search/row-groups/build.ts";
 import { cacheOf } from "#event-store/postgres/search/row-groups/cache.ts";
+import { listGroups } from "#event-store/postgres/search/row-groups/list.ts";
+import { loadGroups } from "#event-store/postgres/search/row-groups/load.ts";
 import { backfillPayloads } from "#event-store/postgres/search/row-groups/payloads/backfill.ts";
 import { findInGroups } from "#event-store/postgres/search/row-groups/search.ts";
 import { countMatches } from "#event-store/postgres/search/row-groups/tally.ts";
@@ -26,6 +28,7 @@ import { erase } from "../../../support/event-store/fixture.ts";
 import { silentLogger as log } from "../../../support/logger.ts";
 import { expire } from "../../../support/persist.ts";
 import { type EventSketch, openDatabase } from "../../../support/postgres/fixture.ts";
+import { recordStatements } from "../../../support/recorded-statements.ts";
 import { createRandom } from "../../../support/random.ts";
 import { claim, fill, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
 
@@ -130,6 +133,11 @@ const NUMBERS = {
   odd: (n: number) => String(2 ** 24 - 900 + n),
 };
 
+/** How much later than its time an event is received. Beyond a minute, it counts as skewed. */
+const SKEWS = [1, 60_000, 60_001, 216_000, DAY_MS].flatMap((millis) => [millis, -millis]);
+/** Events have this time, and are received at it. */
+const BOUND = at(-36 * 3_600_000);
+
 function awkwardEvents(seed: number, day?: number): (index: number) => Partial<EventSketch> {
   const random = createRandom(seed);
   const below = (limit: number): number => random.below(limit);
@@ -156,7 +164,7 @@ function awkwardEvents(seed: number, day?: number): (index: number) => Partial<E
       type: ["paid", "sent"][below(2)]!,
       subject: below(3) === 0 ? undefined : `s${below(3)}`,
       time: at(millis).replace("Z", `00${below(2)}Z`),
-      acceptTime: NOW + millis,
+      acceptTime: NOW + millis + (below(4) === 0 ? SKEWS[below(SKEWS.length)]! : 0),
       extensions: new Map([
         ["n", ["1", "2.5", "x"][below(3)]!],
         ["severitynumber", String(below(25))],
@@ -194,6 +202,10 @@ const QUESTIONS: readonly Parameters<typeof queryOf>[] = [
   ["", { groupBy: ["data.k", "day"], sum: "data.rare", max: "data.none", latest: true }, ACME],
   ["", { groupBy: ["data.cents"], sum: "data.odd", max: "data.odd" }],
   ["", { groupBy: ["source"], sum: "data.wide" }, { within: ACME, only: filterOf("NOT data.k = c2")! }],
+  ["", { groupBy: ["data.k"], sum: "data.cents" }, limitedToViewer(["pa*"], filterOf("NOT subject = s1")!)],
+  [`receive_time < "${BOUND}"`, { groupBy: ["hour"], sum: "data.cents", latest: true }],
+  ["receive_time >= now-2d receive_time <= now-1d time < now-20h", { sum: "data.v" }, ACME],
+  [`NOT receive_time > "${BOUND}" OR data.k = c1`, { groupBy: ["subject"], sum: "data.tiny" }],
 ];
 const SQL_QUESTIONS = [
   ["", "v"],
@@ -225,8 +237,15 @@ test("columns, scans and plain SQL agree on awkward payloads, through late event
   const late = await append(db, 60, awkwardEvents(3));
   await expectAgreement(db);
   await groupAll(db);
-  await append(db, 20, awkwardEvents(4));
-  const erased = [...first, ...late].filter((_, index) => index % 25 === 0);
+  const ungrouped = [
+    ...(await append(db, 10, awkwardEvents(4))),
+    ...(await append(db, 10, awkwardEvents(6, -100))),
+  ];
+  // This caches the ungrouped events, of which one is then erased and half expire.
+  await expectAgreement(db);
+  const erased = [...first, ...late, ...ungrouped.toReversed().slice(4)].filter(
+    (_, index) => index % 25 === 0,
+  );
   await erase({ db, store: createEventStore(db) }, erased, NOW);
   await expectAgreement(db);
 
@@ -236,11 +255,12 @@ test("columns, scans and plain SQL agree on awkward payloads, through late event
   await expire(db, new Date(NOW - 60 * DAY_MS));
   await restart(db, 620);
   await append(db, 30, awkwardEvents(5));
+  await expectAgreement(db);
   await groupAll(db);
   await using restarted = openDatabase(url);
   for (const each of [db, restarted]) await expectAgreement(each);
   expect(totalsOfAll((await compare(restarted, queryOf("", {}))).aggregation)).toMatchObject({
-    count: 610,
+    count: 600,
     erased: erased.length,
   });
 });
@@ -258,10 +278,9 @@ test("only the events of a group without columns are scanned, and a worker then 
     subject: "late",
     ...plain(index),
   }));
-  // Each shares its time with one other event.
-  expect(await scannedFor(db, "", SUM)).toBe(4);
   await groupAll(db);
   await dropColumns(db, "events = 2");
+  // Each shares its time with one other event.
   expect(await scannedFor(db, "", SUM)).toBe(4);
 
   const [large] = await select(db, "select id from events.row_group where events = 600");
@@ -277,6 +296,79 @@ test("only the events of a group without columns are scanned, and a worker then 
   }
   expect(await scannedFor(db, "", SUM)).toBe(0);
   expect(await select(db, "select id from events.row_group where events > 2")).toEqual([large]);
+});
+
+test("a viewer's aggregation scans nothing, unless its types may be those of Weir's own events", async () => {
+  const { db } = await openRollupDatabase();
+  await append(db, 20, (index) => ({ type: "paid", subject: `s${index % 2}`, ...plain(index) }));
+  await groupAll(db);
+  const viewerOf = (...types: string[]) => limitedToViewer(types, filterOf("subject = s1")!);
+  expect(await scannedFor(db, "", SUM, viewerOf("pa*", "weird"))).toBe(0);
+  const steps = aggregateGroups(db, queryOf("", SUM, viewerOf("paid", "we*")), undefined);
+  expect(await steps.next()).toEqual({ done: true, value: undefined });
+});
+
+test("a bound on receive_time scans only the events whose time is on its other side", async () => {
+  const { db } = await openRollupDatabase();
+  const bound = -DAY_MS / 2;
+  const distances = [-3_600_000, -60_001, -60_000, -1, 0, 1, 60_000, 60_001, 3_600_000];
+  const pairs = distances.flatMap((time) => distances.map((received) => ({ time, received })));
+  await append(db, 600, (index) => {
+    // The others are received at once, and keep the scanned times apart.
+    const { time, received } = pairs[index] ?? {
+      time: (index - 340.5) * 20_000,
+      received: (index - 340.5) * 20_000,
+    };
+    return { time: at(bound + time), acceptTime: NOW + bound + received, ...plain(index) };
+  });
+  await groupAll(db);
+  for (const op of ["<", "<=", "=", ">=", ">"])
+    for (const moment of [at(bound), at(bound).replace("Z", "500Z")])
+      expect(await scannedFor(db, `receive_time ${op} "${moment}"`, SUM)).toBeLessThan(pairs.length);
+});
+
+test("ungrouped events are read once, and again after each change to them", async () => {
+  const { db: plainDb } = await openRollupDatabase();
+  const db = recordStatements(plainDb);
+  const ask = async () => {
+    const before = db.statements.length;
+    const { aggregation, scanned } = await compare(db, queryOf("", SUM));
+    const reads = db.statements.slice(before).filter(({ text }) => text.includes("last_offset")).length;
+    return { count: aggregation.count, scanned, reads };
+  };
+  const events = await append(plainDb, 200, (index) => ({
+    ...(index < 5 && { time: at(-100 * DAY_MS), acceptTime: NOW - 100 * DAY_MS }),
+    ...plain(index),
+  }));
+  expect(await ask()).toEqual({ count: 200, scanned: 0, reads: 1 });
+  expect(await ask()).toEqual({ count: 200, scanned: 0, reads: 0 });
+  await append(plainDb, 1, plain);
+  expect(await ask()).toEqual({ count: 201, scanned: 0, reads: 1 });
+  await erase({ db: plainDb, store: createEventStore(plainDb) }, [events[70]!], NOW);
+  expect(await ask()).toEqual({ count: 201, scanned: 0, reads: 1 });
+  await expire(plainDb, new Date(NOW - 60 * DAY_MS));
+  expect(await ask()).toMatchObject({ count: 196, scanned: 0 });
+  // After a rewind, the same offsets have other events.
+  await restart(plainDb, 64);
+  const others = sketches(64, 128, (index) => ({
+    id: `other-${index}`,
+    time: at(-DAY_MS),
+    ...plain(index + 1),
+  }));
+  await store(plainDb, await claim(plainDb), others, 128n);
+  expect(await ask()).toEqual({ count: 260, scanned: 0, reads: 1 });
+  await groupAll(plainDb);
+  expect(await ask()).toEqual({ count: 260, scanned: 0, reads: 0 });
+});
+
+test("an ungrouped event that is erased after it was listed does not mix two states of its group", async () => {
+  const { db } = await openRollupDatabase();
+  const events = await append(db, 10, plain);
+  const range = { from: -Infinity, before: Infinity };
+  const { groups } = (await listGroups(db, { range, maxUngrouped: 10 }, undefined))!;
+  await erase({ db, store: createEventStore(db) }, [events[3]!], NOW);
+  const batches = loadGroups(db, groups, { parts: ["type"], needsTimes: () => true, signal: undefined });
+  expect((await Array.fromAsync(batches)).flat().map(({ group }) => group)).toEqual([undefined]);
 });
 
 test("events that differ only in their payloads get their columns, whichever groups they are in", async () => {
@@ -406,6 +498,8 @@ test("a step reads a limited amount of payloads, both for new events and for gro
   const { db } = await openRollupDatabase();
   const [count, bytes] = [20, 1_000_000];
   const events = await append(db, count, (index) => json({ k: "c", v: index, padding: " ".repeat(bytes) }));
+  // Ungrouped events with payloads this large are left to a scan, which reads a few at a time.
+  expect(await scannedFor(db, "", SUM)).toBe(count);
   const largest = async () =>
     (await select<number>(db, "select max(events) from events.row_group"))[0]! * bytes;
   await groupAll(db);

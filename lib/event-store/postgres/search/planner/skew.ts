@@ -12,7 +12,7 @@ import { type TimeRange, timeRangeOf } from "./time-range.ts";
 /** SQL: whether an event is skewed. */
 export const IS_SKEWED = "events.is_skewed(occurred_at, receive_time)";
 /** In milliseconds. Must match events.is_skewed. */
-const MAX_SKEW = 60_000;
+export const MAX_SKEW = 60_000;
 
 /**
  * Narrows a range to the filter's receive_time bounds ± {@link MAX_SKEW}, which hold every match that is not skewed.

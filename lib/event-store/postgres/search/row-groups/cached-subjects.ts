@@ -6,7 +6,7 @@ import { codeRanges } from "./dictionary.ts";
 import { cacheOf } from "./cache.ts";
 import { hasPart, hasTimes, millisIn } from "./filter.ts";
 import { loadGroups } from "./load.ts";
-import { MAX_BYTES, MAX_GROUPED } from "./read.ts";
+import { MAX_BYTES, MAX_GROUPED } from "./search.ts";
 
 /** A row group, with the stored size of its subjects. */
 interface SizedGroup extends Readonly<Record<"events" | "bytes", number>> {

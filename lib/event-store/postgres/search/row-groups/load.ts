@@ -3,7 +3,9 @@ import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { type CachedGroup, cacheOf, type GroupCache, MAX_CACHE_BYTES } from "./cache.ts";
 import { hasTimes, type Part, partsOf, type RowGroup } from "./filter.ts";
+import { type ListedGroup } from "./list.ts";
 import { readStoredParts, type SerializedGroup } from "./stored-parts.ts";
+import { readTemporaryParts, type TemporaryGroup } from "./temporary-groups.ts";
 
 // A query holds one batch of groups at a time, so its memory does not depend on how many groups it reads, or on whether
 // they stay in the cache. Decoded values can take ten times their stored size, so one statement may give several batches.
@@ -15,10 +17,7 @@ const MAX_VALUES = 1_048_576;
 const BATCH_BYTES = MAX_CACHE_BYTES / 16;
 
 /** A group that a statement has listed. */
-export interface GroupToLoad {
-  readonly id: string;
-  readonly events: number;
-}
+type GroupToLoad = Pick<ListedGroup, "id" | "events" | "temporary">;
 
 /** What to load of each group. */
 export interface LoadOptions<T> {
@@ -86,13 +85,21 @@ async function readMissing<T extends GroupToLoad>(
 ): Promise<void> {
   const incomplete = pending.filter(({ listed, cached }) => !isComplete(listed, cached, options));
   if (incomplete.length === 0) return;
-  const timed = incomplete.filter(({ listed, cached }) => options.needsTimes(listed) && !hasTimes(cached));
+  const stored = incomplete.filter(({ listed }) => listed.temporary === undefined);
+  const temporary = incomplete.filter(({ listed }) => listed.temporary !== undefined);
+  const partsMissingIn = (some: readonly Pending<T>[]): readonly Part[] =>
+    options.parts.filter((part) => some.some(({ cached }) => !isLoaded(cached, part)));
+  const timed = stored.filter(({ listed, cached }) => options.needsTimes(listed) && !hasTimes(cached));
   const wanted = {
-    ids: incomplete.map(({ listed }) => listed.id),
+    ids: stored.map(({ listed }) => listed.id),
     timed: timed.map(({ listed }) => listed.id),
-    parts: options.parts.filter((part) => incomplete.some(({ cached }) => !isLoaded(cached, part))),
+    parts: partsMissingIn(stored),
   };
-  const found = await readStoredParts(db, wanted, options.signal);
+  const temporaryGroups = temporary.map(({ listed }) => listed as TemporaryGroup);
+  const found = [
+    ...(await readStoredParts(db, wanted, options.signal)),
+    ...(await readTemporaryParts(db, temporaryGroups, partsMissingIn(temporary), options.signal)),
+  ];
   const byId = new Map(found.map((group) => [group.id, group]));
   for (const each of incomplete) each.serialized = byId.get(each.listed.id);
 }

@@ -1,20 +1,29 @@
+import { type Filter } from "#core/filter/tree.ts";
 import { type SearchQuery } from "#core/store/search.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { estimateRows } from "../planner/estimates.ts";
-import { RARE_TERM_RATIO } from "./terms.ts";
-import { allRows } from "./row-indexes.ts";
-import { cacheOf } from "./cache.ts";
-import { createGroupFilter, createUnknownFinder, hasPart } from "./filter.ts";
-import { loadGroups } from "./load.ts";
-import { type GroupMatches, type GroupQuery, MAX_GROUPED, readGroups } from "./read.ts";
 import { estimateEvents } from "../planner/plan.ts";
 import { type StoreStatistics, storeStatistics } from "../planner/statistics.ts";
-import { timeRangeOf } from "../planner/time-range.ts";
+import { type TimeRange, timeRangeOf } from "../planner/time-range.ts";
+import { cacheOf, MAX_CACHE_BYTES } from "./cache.ts";
+import {
+  type ColumnName,
+  createGroupFilter,
+  createUnknownFinder,
+  hasPart,
+  type Part,
+  type RowGroup,
+} from "./filter.ts";
+import { type ListedGroup, listGroups, MAX_UNGROUPED_OFFSETS } from "./list.ts";
+import { loadGroups } from "./load.ts";
+import { allRows, type RowIndexes } from "./row-indexes.ts";
+import { RARE_TERM_RATIO } from "./terms.ts";
 
-// A row group is a columnar copy of up to a few thousand events from one day. Workers build the groups (build.ts), and
-// the server caches them (cache.ts) and scans them in memory to compute facets, histograms and totals.
+// A row group is a columnar copy of up to a few thousand events from one day. Workers build the groups (build.ts). A query
+// lists them (list.ts), loads them through the server's cache (load.ts), and filters them in memory (filter.ts). This file
+// does that for facets, histograms and totals, and aggregate/ does it for aggregations.
 
 // Costs in µs: scanning one event in a group, including its share of loading; finding and checking one match in
 // PostgreSQL; and starting a row group query.
@@ -27,6 +36,23 @@ const MAX_SEARCHED_RECENT = 1_000_000;
 const RECENT_MS = 2 * 86_400_000;
 /** The maximum number of conditions in all filters together. Each is evaluated for every distinct value. */
 export const MAX_CONDITIONS = 32;
+
+/** The events and the stored bytes that one summary may load. Larger ones run in SQL instead. */
+export const MAX_GROUPED = 1_200_000;
+export const MAX_BYTES: number = Math.floor(MAX_CACHE_BYTES / 2);
+
+/** A query over row groups. */
+export interface GroupQuery {
+  /** Filters over the same time range, each with the fields wanted from its matches. */
+  readonly sets: readonly { readonly filter: Filter | undefined; readonly fields: readonly ColumnName[] }[];
+  readonly now: number;
+}
+
+/** The matching rows of one group, with the requested fields. */
+export interface GroupMatches {
+  readonly group: Pick<RowGroup, "day" | "times" | "columns">;
+  readonly rows: RowIndexes;
+}
 
 /** The matches of each set of a query. */
 export type MatchesBySet = readonly (readonly GroupMatches[])[];
@@ -82,17 +108,17 @@ export async function findInGroups(
   if (!matchers.every((each) => each !== undefined)) return undefined;
   const matched = matchers.flatMap(({ parts }) => parts);
   if (matched.length > MAX_CONDITIONS) return undefined;
-  const cache = cacheOf(db);
-  const read = await readGroups(db, query, matched, cache, signal);
-  if (read === undefined) return undefined;
-  const found = read.recent.map((recent) => [recent]);
+  const parts = [...new Set([...query.sets.flatMap(({ fields }) => fields), ...matched])];
+  const groups = await listIfFew(db, timeRangeOf(query.sets[0]?.filter, query.now), parts, signal);
+  if (groups === undefined) return undefined;
+  const found = query.sets.map((): GroupMatches[] => []);
   const finders = query.sets.map(({ filter }, set) =>
     createUnknownFinder(filter, query.now, matchers[set]!.parts),
   );
-  const fields = query.sets.flatMap((set) => set.fields);
-  const parts = [...new Set([...fields, ...matched])];
+  // Values are counted by code, so all groups must come from one cache.
+  const cache = cacheOf(db);
   let isKnown = true;
-  for await (const batch of loadGroups(db, read.groups, { parts, needsTimes: () => true, cache, signal })) {
+  for await (const batch of loadGroups(db, groups, { parts, needsTimes: () => true, cache, signal })) {
     await forEachInTurns(batch, signal, ({ group }) => {
       isKnown &&=
         group !== undefined &&
@@ -107,4 +133,20 @@ export async function findInGroups(
     if (!isKnown) return undefined;
   }
   return found;
+}
+
+/** All groups of a range; undefined if they are too many or too large, or one lacks a part. */
+async function listIfFew(
+  db: Database,
+  range: TimeRange,
+  parts: readonly Part[],
+  signal: AbortSignal | undefined,
+): Promise<readonly ListedGroup[] | undefined> {
+  const listing = await listGroups(db, { range, maxUngrouped: MAX_UNGROUPED_OFFSETS, sized: parts }, signal);
+  if (listing === undefined || listing.from > range.from) return undefined;
+  const { groups } = listing;
+  if (groups.some((group) => group.bytes === null)) return undefined;
+  const events = groups.reduce((sum, group) => sum + group.events, 0);
+  const bytes = groups.reduce((sum, group) => sum + (group.bytes ?? 0), 0);
+  return events <= MAX_GROUPED && bytes <= MAX_BYTES ? groups : undefined;
 }

@@ -15,7 +15,7 @@ import { storeStatistics } from "../planner/statistics.ts";
 import { bindRange, intersect, merge, overlaps, type TimeRange, timeRangeOf } from "../planner/time-range.ts";
 import { cacheSubjects, findInCache } from "./cached-subjects.ts";
 import { findRows } from "./columns.ts";
-import { areGroupsWithin, groupsWithin, MAX_UNGROUPED_OFFSETS } from "./read.ts";
+import { areGroupsWithin, groupsWithin, MAX_UNGROUPED_OFFSETS } from "./list.ts";
 
 // Finds part of a subject. A group's distinct subjects lie side by side, so PostgreSQL searches them for the glob's text
 // many times faster than it scans their rows, and returns only the groups that have it. Groups whose subjects are
@@ -70,7 +70,7 @@ export async function narrowBySubject(
   signal?: AbortSignal,
 ): Promise<Filter | undefined> {
   const glob = subjectGlobOf(query.filter);
-  const listed = glob && (await listGroups(db, glob, query, signal));
+  const listed = glob && (await listWithSubjects(db, glob, query, signal));
   if (glob === undefined || listed === undefined || listed.ungrouped.length > MAX_BURST) return undefined;
   const all = rangeOf(query);
   const isNewestFirst = query.order === "time desc";
@@ -139,7 +139,7 @@ interface Group extends TimeRange {
  * Lists the groups in the query's order, and the times of the ungrouped matches, from one snapshot. Undefined if grouping
  * lags too far behind.
  */
-async function listGroups(
+async function listWithSubjects(
   db: Database,
   glob: Glob,
   query: PageQuery,

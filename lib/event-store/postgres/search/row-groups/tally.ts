@@ -3,8 +3,8 @@ import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { codeRanges } from "./dictionary.ts";
 import { type Column, type ColumnName } from "./filter.ts";
-import { type GroupMatches } from "./read.ts";
 import { type RowIndexes } from "./row-indexes.ts";
+import { type GroupMatches } from "./search.ts";
 
 /** Distinct values with their counts. */
 export type Counts = ReadonlyMap<string, number>;
@@ -20,6 +20,7 @@ export async function tally(
   limit?: number,
   signal?: AbortSignal,
 ): Promise<Counts> {
+  if (found.length === 0) return new Map();
   const { values } = found[0]!.group.columns.get(name)!;
   const counts = new Int32Array(values.size + 1);
   await forEachInTurns(found, signal, ({ group, rows }) => addCounts(counts, group.columns.get(name)!, rows));
