@@ -85,7 +85,9 @@ export async function measureScan(queries: Queries): Promise<void> {
     const expected = await askSql(db, SCAN);
     const askRelease = async (): Promise<Timed> => {
       const began = performance.now();
-      const printed = await checkout.run("cli/weir.mjs", args, { WEIR_URL: baseUrl, WEIR_TOKEN: token });
+      const printed = await checkout
+        .run("cli/weir.mjs", args, { WEIR_URL: baseUrl, WEIR_TOKEN: token })
+        .catch(outputIfIncomplete);
       const ms = performance.now() - began;
       const { groups } = JSON.parse(printed) as Stats;
       checkAnswer(SCAN, new Map(groups.map(({ key, count, sum }) => [key[0]!, `${count} ${sum}`])), expected);
@@ -100,6 +102,14 @@ export async function measureScan(queries: Queries): Promise<void> {
     baseline,
     () => peakMebibytes(server.pid),
   );
+}
+
+/** Many events lack the summed field, so `weir stats` prints its result and then exits with this code. */
+const INCOMPLETE_EXIT_CODE = 4;
+
+function outputIfIncomplete(error: Error & { readonly code?: unknown; readonly stdout: string }): string {
+  if (error.code !== INCOMPLETE_EXIT_CODE) throw error;
+  return error.stdout;
 }
 
 async function ask({ client }: SearchServer, { request }: Question): Promise<Timed> {

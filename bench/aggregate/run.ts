@@ -4,13 +4,22 @@ import { openSearchStore, regroup } from "../search/store.ts";
 import { choose, positive } from "../support/options.ts";
 import { VERSION_OPTIONS } from "../support/versions.ts";
 import { measureCold, measureScan, measureSums } from "./queries.ts";
+import { measureReceived, measureViewer } from "./readers.ts";
+import { measureUngrouped } from "./ungrouped.ts";
 import { measureIngest, measureStore } from "./writing.ts";
 
 // `npm run bench -- aggregate`: times AggregateEvents over the week of events that `week` searches, and measures what
 // aggregations cost storing and ingest.
 
 const DAYS = 7;
-const QUERIES = { sums: measureSums, cold: measureCold, scan: measureScan } as const;
+const QUERIES = {
+  sums: measureSums,
+  cold: measureCold,
+  scan: measureScan,
+  viewer: measureViewer,
+  received: measureReceived,
+  ungrouped: measureUngrouped,
+} as const;
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -25,14 +34,26 @@ export async function run(args: readonly string[]): Promise<void> {
     },
   });
   const [events, rounds] = [positive(values, "events"), positive(values, "rounds")];
-  const parts = choose(values.only, ["sums", "cold", "scan", "store", "ingest"]);
+  const parts = choose(values.only, [
+    "sums",
+    "cold",
+    "scan",
+    "viewer",
+    "received",
+    "ungrouped",
+    "store",
+    "ingest",
+  ]);
   const queries = parts.filter((part) => part !== "store" && part !== "ingest");
   if (queries.length > 0) {
     await using store = await openSearchStore(events, DAYS);
     if (values.regroup) await regroup(store);
-    await using db = store.open({});
     const against = values.alone ? undefined : values.against;
-    for (const part of queries) await QUERIES[part]({ store, db, rounds, against });
+    for (const part of queries) {
+      // A part that copies the database must find no connection to it.
+      await using db = store.open({});
+      await QUERIES[part]({ store, db, rounds, against });
+    }
   }
   if (parts.includes("store")) await measureStore(values, events);
   if (parts.includes("ingest")) await measureIngest(rounds, events);

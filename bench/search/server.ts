@@ -1,4 +1,4 @@
-import { type Client, createClient } from "@connectrpc/connect";
+import { type Client, createClient, type Transport } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
 
 import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
@@ -35,16 +35,7 @@ export async function startSearchServer(
     root,
   );
   const baseUrl = `http://127.0.0.1:${server.port}`;
-  const transport = createConnectTransport({
-    baseUrl,
-    httpVersion: "1.1",
-    interceptors: [
-      (next) => (request) => {
-        request.header.set("authorization", `Bearer ${server.token}`);
-        return next(request);
-      },
-    ],
-  });
+  const transport = connect(baseUrl, server.token);
   return {
     baseUrl,
     token: server.token,
@@ -53,6 +44,20 @@ export async function startSearchServer(
     overview: createClient(OverviewService, transport),
     [Symbol.asyncDispose]: async () => await server[Symbol.asyncDispose](),
   };
+}
+
+/** A transport that sends a token with each call. */
+export function connect(baseUrl: string, token: string): Transport {
+  return createConnectTransport({
+    baseUrl,
+    httpVersion: "1.1",
+    interceptors: [
+      (next) => (request) => {
+        request.header.set("authorization", `Bearer ${token}`);
+        return next(request);
+      },
+    ],
+  });
 }
 
 /** Repeats the queries over RPC against a server process, to show the server's overhead. */

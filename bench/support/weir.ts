@@ -111,7 +111,7 @@ export async function startServer(
 export async function benchToken(secret: string): Promise<string> {
   return await new SignJWT({
     scope:
-      "events.write events.read admin.read admin.write subscriptions.read subscriptions.write deliveries.pull types.write tenants.write",
+      "events.write events.read admin.read admin.write subscriptions.read subscriptions.write deliveries.pull types.write tenants.write viewers.write",
   })
     .setProtectedHeader({ alg: "HS256" })
     .setSubject("bench")
