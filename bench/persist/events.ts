@@ -18,6 +18,7 @@ const FIRST_NAMES = "Ada Alan Grace Linus Edsger Barbara Donald Margaret Dennis 
   " ",
 );
 const LAST_NAMES = "Lovelace Turing Hopper Knuth Liskov Hamilton Ritchie Perlman Allen Wirth".split(" ");
+const HEX_DIGITS = "0123456789abcdef";
 const COUNTRIES = ["DE", "FR", "GB", "US", "NL"];
 const WORDS =
   "please ring the bell twice and leave it at the door parcel arrived late customer moved refund gift urgent fragile call before delivery weekend morning evening office garden neighbour".split(
@@ -44,8 +45,11 @@ export function createEvents(
 ): readonly StoredEvent[] {
   const random = createRandom(first + 1);
   const pick = <T>(from: readonly T[]): T => from[random(from.length)]!;
-  const hex = (digits: number): string =>
-    Array.from({ length: digits }, () => random(16).toString(16)).join("");
+  function hex(digits: number): string {
+    let text = "";
+    while (text.length < digits) text += HEX_DIGITS[random(HEX_DIGITS.length)];
+    return text;
+  }
   const uuid = (): string => `${hex(8)}-${hex(4)}-4${hex(3)}-a${hex(3)}-${hex(12)}`;
   const encoder = new TextEncoder();
   return Array.from({ length: count }, (_, index) => {
