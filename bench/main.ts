@@ -80,6 +80,11 @@ const COMPARED_WITH_RELEASE: readonly Benchmark[] = [
     load: () => import("./pipeline/store.ts"),
   },
   {
+    name: "sustained",
+    measures: "Throughput, searches, latency and memory under a load that does not let up",
+    load: () => import("./pipeline/sustained.ts"),
+  },
+  {
     name: "week",
     measures: "Searches and summaries over a week of a million events",
     load: () => import("./search/week.ts"),

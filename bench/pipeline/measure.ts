@@ -18,11 +18,16 @@ const SINGLE = { path: "/v1/events", contentType: "application/cloudevents+json"
 
 /** The events that are stored, including those that Weir has published itself. */
 export const STORED: string = "select coalesce(sum(next_offset), 0) from consumer.checkpoint";
-/** The events that are not in the rollups or not in a row group yet, whichever are more. */
-export const UNSUMMARISED: string = `select (${STORED}) - coalesce(sum(least(next_offset, grouped_offset)), 0) from events.rollup_era`;
+/** The events that are in the rollups or in a row group, whichever are fewer. */
+export const SUMMARISED: string =
+  "select coalesce(sum(least(next_offset, grouped_offset)), 0) from events.rollup_era";
+/** The stored events that are not {@link SUMMARISED} yet. */
+export const UNSUMMARISED: string = `select (${STORED}) - (${SUMMARISED})`;
 /** Workers leave fewer events than this ungrouped. */
 const SUMMARISED_WITHIN = 2_048;
 const MAX_WAIT_MS = 600_000;
+
+type Bodies = readonly Uint8Array[] | AsyncGenerator<Uint8Array>;
 
 /** What storing a load took. */
 export interface Stored {
@@ -80,12 +85,12 @@ export async function measureStoring(
     });
     return searchableAt;
   }
-  await send(weir, load.warmUp);
+  await postBatches(weir, load.warmUp);
   await untilStored(before);
   const cpuBefore = weir.cpuSeconds();
   const began = performance.now();
   const rate = (at: number): number => (events * 1000) / (at - began);
-  await send(weir, load.batches);
+  await postBatches(weir, load.batches);
   const searchable = rate(await untilStored(before + events));
   await until(() => store.hasCaughtUp());
   const summarised = rate(performance.now());
@@ -158,6 +163,11 @@ export async function measureIngest(weir: Installation, load: Load, seconds: num
   };
 }
 
+/** Posts batches as fast as they come and are accepted. */
+export function postBatches(weir: Installation, bodies: Bodies): Promise<void> {
+  return send(weir, bodies, BATCH, BATCH_CONNECTIONS);
+}
+
 /** Posts each event in a request of its own, as fast as they are accepted. */
 export function postSingles(weir: Installation, bodies: readonly Uint8Array[]): Promise<void> {
   return send(weir, bodies, SINGLE, SINGLE_CONNECTIONS);
@@ -170,15 +180,15 @@ export function untilRecordsStored(weir: Installation, count: number): Promise<v
 
 async function send(
   { port, token }: Installation,
-  bodies: readonly Uint8Array[],
-  { path, contentType }: typeof BATCH | typeof SINGLE = BATCH,
-  connections: number = BATCH_CONNECTIONS,
+  bodies: Bodies,
+  { path, contentType }: typeof BATCH | typeof SINGLE,
+  connections: number,
 ): Promise<void> {
   const pool = new Pool(`http://127.0.0.1:${port}`, { connections });
   const headers = { authorization: `Bearer ${token}`, "content-type": contentType };
-  const remaining = bodies.values();
+  const remaining = "next" in bodies ? bodies : bodies.values();
   const sendRemaining = async (): Promise<void> => {
-    for (const body of remaining) {
+    for await (const body of remaining) {
       const response = await pool.request({ method: "POST", path, headers, body });
       if (response.statusCode !== 200)
         throw new Error(`The server returned ${response.statusCode}: ${await response.body.text()}`);

@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { type SearchEventsRequest, Summary } from "#gen/weir/v1/search_pb.ts";
 
 import { type Installation } from "../support/installation.ts";
@@ -31,6 +33,7 @@ export async function warmUpSearches(weir: Installation): Promise<void> {
 export async function measureSearches(
   weir: Installation,
   shouldContinue: (done: number) => boolean,
+  pauseMs: number = 0,
 ): Promise<Latencies> {
   const took = new Map(Object.keys(SEARCHES).map((what): [string, number[]] => [what, []]));
   for (let nth = 0; shouldContinue(nth); nth++) {
@@ -38,6 +41,7 @@ export async function measureSearches(
       const began = performance.now();
       await weir.clients.search.searchEvents(requestOf(nth));
       took.get(what)!.push(performance.now() - began);
+      if (pauseMs > 0) await sleep(pauseMs);
     }
   }
   return new Map(Array.from(took, ([what, all]) => [what, percentile(all, 0.5)]));

@@ -10,6 +10,7 @@ import pg from "pg";
 import { type Child, startChild } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import type * as OutboxSdk from "../../sdk/outbox.ts";
+import type { PgBouncer } from "../../test/support/postgres/pgbouncer.ts";
 import { queryOnce } from "../../test/support/postgres/query.ts";
 import { type Clients, createClients } from "../../test/support/server/clients.ts";
 import { createServiceFolder, startLocalPostgres } from "../../test/support/local-services.ts";
@@ -33,6 +34,8 @@ export interface InstallOptions {
   readonly databaseDelayMs?: number;
   /** Weir goes through that proxy even without a delay, and the proxy counts. */
   readonly countsRoundTrips?: boolean;
+  /** Weir reaches PostgreSQL through PgBouncer, which must be installed. */
+  readonly isPooled?: boolean;
   /** A database that gets this version's outbox, which Weir relays. Weir's own is "weir". */
   readonly outboxDatabase?: string;
 }
@@ -83,6 +86,7 @@ export async function install(
     servers = 1,
     databaseDelayMs = 0,
     countsRoundTrips = false,
+    isPooled = false,
     outboxDatabase,
   }: InstallOptions = {},
 ): Promise<Installation> {
@@ -119,8 +123,10 @@ export async function install(
     WEIR_STOP_DELAY: "0s",
     ...settings,
   };
+  const pooler = isPooled ? stack.use(await startPooler(env.WEIR_DATABASE_URL)) : undefined;
+  const weirsUrl = pooler?.url ?? env.WEIR_DATABASE_URL;
   const proxyArgs = [
-    new URL(env.WEIR_DATABASE_URL).port,
+    new URL(weirsUrl).port,
     String(databaseDelayMs),
     ...(countsRoundTrips ? ["--count"] : []),
   ];
@@ -144,7 +150,7 @@ export async function install(
       env: {
         ...env,
         WEIR_PORT: String(ownPort),
-        WEIR_DATABASE_URL: proxied(env.WEIR_DATABASE_URL),
+        WEIR_DATABASE_URL: proxied(weirsUrl),
         ...(outboxUrl && { WEIR_OUTBOXES: `bench=${proxied(outboxUrl)}` }),
       },
       logFile: join(folder, `${name}-${ownPort}.log`),
@@ -195,4 +201,10 @@ export async function install(
     count: async (text) => Number(await query(text)),
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
+}
+
+async function startPooler(url: string): Promise<PgBouncer> {
+  // Importing it prints a notice if PgBouncer is not installed.
+  const { startPgBouncer } = await import("../../test/support/postgres/pgbouncer.ts");
+  return await startPgBouncer(url, { pool_mode: "session", default_pool_size: 60 });
 }

@@ -6,7 +6,7 @@ import { postgresOwner } from "../../../dev/database/owner.ts";
 import { startChild, untilReady } from "../../../dev/process/child.ts";
 import { freePort } from "../../../dev/process/ports.ts";
 import { createServiceFolder } from "../local-services.ts";
-import { queryOnce } from "./owned-database.ts";
+import { queryOnce } from "./query.ts";
 
 /** The path of PgBouncer, or undefined if it is not installed. Debian puts it outside an ordinary user's PATH. */
 const PGBOUNCER: string | undefined = [...(process.env["PATH"] ?? "").split(delimiter), "/usr/sbin"]

@@ -8,15 +8,15 @@ import { removeSeverities } from "../rollups/remove-severities.ts";
 import { regroupTimes } from "../search/row-groups/regroup.ts";
 import { encodeColumns, REPLACE_EVENTS } from "./event-columns.ts";
 
-// Keeps out whatever copies rows or derives something from them. Storing takes these locks only to create a partition.
-const LOCK = `
+/** SQL: keeps out whatever copies rows or derives something from them. Storing takes these locks only to create a partition. */
+export const ERASURE_LOCKS = `
 select pg_advisory_xact_lock(hashtext('weir.partitions'));
 select pg_advisory_xact_lock(hashtext('weir.rollups'));
 select pg_advisory_xact_lock(hashtext('weir.row-groups'))`;
 
 /** Implements `EventWriter.erase`. */
 export async function eraseEvents(tx: Tx, keys: readonly ErasedKey[]): Promise<void> {
-  await tx.query({ text: LOCK });
+  await tx.query({ text: ERASURE_LOCKS });
   const erased = (await fetchSummaries(tx, keys)).flatMap((found, index) =>
     found === undefined || found.eraseTime !== undefined ? [] : toErased(found, keys[index]!.eraseTime),
   );
