@@ -45,13 +45,16 @@ export function isWithinLimits(json: string): boolean {
 
 /** The index of the quote that closes the string at `start`. */
 export function stringEnd(json: string, start: number): number {
-  let at = start + 1;
-  for (; at < json.length; at += 1) {
-    const unit = json.charCodeAt(at);
-    if (unit === QUOTE) break;
-    if (unit === BACKSLASH) at += 1;
-  }
-  return at;
+  let at = json.indexOf('"', start + 1);
+  while (at !== -1 && isEscaped(json, at)) at = json.indexOf('"', at + 1);
+  return at === -1 ? json.length : at;
+}
+
+/** Whether an odd number of backslashes comes before a character of a string. */
+function isEscaped(json: string, at: number): boolean {
+  let backslashes = 0;
+  while (json.charCodeAt(at - backslashes - 1) === BACKSLASH) backslashes += 1;
+  return backslashes % 2 === 1;
 }
 
 /** The index of the last character of the number at `start`. */
