@@ -17,7 +17,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/search.proto.
  */
 export const file_weir_v1_search: GenFile = /*@__PURE__*/
-  fileDesc("ChR3ZWlyL3YxL3NlYXJjaC5wcm90bxIHd2Vpci52MSKwAQoTU2VhcmNoRXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSIwoJc3VtbWFyaWVzGAUgAygOMhAud2Vpci52MS5TdW1tYXJ5EhUKDWFsbG93X3BhcnRpYWwYBiABKAgSFAoMd2l0aF9wcmV2aWV3GAcgASgIIsQCChRTZWFyY2hFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIeCgZmYWNldHMYAyADKAsyDi53ZWlyLnYxLkZhY2V0EiUKCWhpc3RvZ3JhbRgEIAEoCzISLndlaXIudjEuSGlzdG9ncmFtEh0KBXRvdGFsGAUgASgLMg4ud2Vpci52MS5Ub3RhbBIoCgdtaXNzaW5nGAYgAygLMhcud2Vpci52MS5NaXNzaW5nU3VtbWFyeRIvCgtzZWFyY2hlZF90bxgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMgoRcGFydGlhbF9zdW1tYXJpZXMYCCADKAsyFy53ZWlyLnYxLlBhcnRpYWxTdW1tYXJ5ImAKBUZhY2V0Eg0KBWZpZWxkGAEgASgJEiMKBnZhbHVlcxgCIAMoCzITLndlaXIudjEuRmFjZXRWYWx1ZRIOCgZjYXBwZWQYAyABKAgSEwoLc2FtcGxlX3NpemUYBCABKAUiKgoKRmFjZXRWYWx1ZRINCgV2YWx1ZRgBIAEoCRINCgVjb3VudBgCIAEoAyJjCglIaXN0b2dyYW0SKwoIaW50ZXJ2YWwYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKQoHYnVja2V0cxgCIAMoCzIYLndlaXIudjEuSGlzdG9ncmFtQnVja2V0IoMBCg9IaXN0b2dyYW1CdWNrZXQSLgoKc3RhcnRfdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFY291bnQYAiABKAMSMQoRY291bnRfYnlfc2V2ZXJpdHkYAyADKAsyFi53ZWlyLnYxLlNldmVyaXR5Q291bnQiQwoNU2V2ZXJpdHlDb3VudBIjCghzZXZlcml0eRgBIAEoDjIRLndlaXIudjEuU2V2ZXJpdHkSDQoFY291bnQYAiABKAMiUAoFVG90YWwSDQoFY291bnQYASABKAMSDgoGY2FwcGVkGAIgASgIEhgKC2V4YWN0X2NvdW50GAMgASgDSACIAQFCDgoMX2V4YWN0X2NvdW50IlQKDk1pc3NpbmdTdW1tYXJ5EiEKB3N1bW1hcnkYASABKA4yEC53ZWlyLnYxLlN1bW1hcnkSDgoGcmVhc29uGAIgASgJEg8KB21lc3NhZ2UYAyABKAkikQEKDlBhcnRpYWxTdW1tYXJ5EiEKB3N1bW1hcnkYASABKA4yEC53ZWlyLnYxLlN1bW1hcnkSLgoKc3RhcnRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInwKE0V4cG9ydEV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCG9yZGVyX2J5GAIgASgJEhIKCnBhZ2VfdG9rZW4YAyABKAkSFQoNYWxsb3dfcGFydGlhbBgEIAEoCBIYChB3YWl0X2Zvcl9zdG9yaW5nGAUgASgIIpgBChRFeHBvcnRFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIvCgtzZWFyY2hlZF90bxgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOc3RvcmluZ19iZWhpbmQYBCABKAgixQEKFkFnZ3JlZ2F0ZUV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCGdyb3VwX2J5GAIgAygJEhAKA3N1bRgDIAEoCUgAiAEBEhAKA2F2ZxgEIAEoCUgBiAEBEhAKA21pbhgFIAEoCUgCiAEBEhAKA21heBgGIAEoCUgDiAEBEg4KBmxhdGVzdBgHIAEoCBIRCgl0aW1lX3pvbmUYCCABKAlCBgoEX3N1bUIGCgRfYXZnQgYKBF9taW5CBgoEX21heCKAAQoXQWdncmVnYXRlRXZlbnRzUmVzcG9uc2USLgoIcHJvZ3Jlc3MYASABKAsyGi53ZWlyLnYxLkFnZ3JlZ2F0ZVByb2dyZXNzSAASKgoGcmVzdWx0GAIgASgLMhgud2Vpci52MS5BZ2dyZWdhdGVSZXN1bHRIAEIJCgdtZXNzYWdlIlMKEUFnZ3JlZ2F0ZVByb2dyZXNzEg0KBWNvdW50GAEgASgDEi8KC3NlYXJjaGVkX3RvGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKCAwoPQWdncmVnYXRlUmVzdWx0EicKBmdyb3VwcxgBIAMoCzIXLndlaXIudjEuQWdncmVnYXRlR3JvdXASDQoFY291bnQYAiABKAMSEAoDc3VtGAMgASgJSACIAQESEAoDYXZnGAQgASgJSAGIAQESEAoDbWluGAUgASgJSAKIAQESEAoDbWF4GAYgASgJSAOIAQESDwoHbWlzc2luZxgHIAEoAxITCgtub3RfbnVtYmVycxgIIAEoAxIOCgZlcmFzZWQYCSABKAMSEQoJdGltZV96b25lGAogASgJEhYKDnN0b3JpbmdfYmVoaW5kGAsgASgIEhcKD3Bvc3NpYmx5X2VyYXNlZBgMIAEoAxIuCgprZXB0X3NpbmNlGA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBITCgttYXlfYmVfbG9zdBgeIAEoCBIQCghjb21wbGV0ZRgOIAEoCEIGCgRfc3VtQgYKBF9hdmdCBgoEX21pbkIGCgRfbWF4IqICCg5BZ2dyZWdhdGVHcm91cBIjCgNrZXkYASADKAsyFi5nb29nbGUucHJvdG9idWYuVmFsdWUSDQoFY291bnQYAiABKAMSEAoDc3VtGAMgASgJSACIAQESEAoDYXZnGAQgASgJSAGIAQESEAoDbWluGAUgASgJSAKIAQESEAoDbWF4GAYgASgJSAOIAQESDwoHbWlzc2luZxgHIAEoAxITCgtub3RfbnVtYmVycxgIIAEoAxIOCgZlcmFzZWQYCSABKAMSEwoGZmlsdGVyGAogASgJSASIAQESHgoGbGF0ZXN0GAsgASgLMg4ud2Vpci52MS5FdmVudEIGCgRfc3VtQgYKBF9hdmdCBgoEX21pbkIGCgRfbWF4QgkKB19maWx0ZXIiSQoPR2V0RXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYgoQR2V0RXZlbnRSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSLwoLb3RoZXJfdGltZXMYAiADKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIpgBChNXYWl0Rm9yRXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSHQoFc3RhZ2UYAiABKA4yDi53ZWlyLnYxLlN0YWdlEioKB3RpbWVvdXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAingEKFFdhaXRGb3JFdmVudFJlc3BvbnNlEh0KBXN0YWdlGAEgASgOMg4ud2Vpci52MS5TdGFnZRISCgpkZWxpdmVyaWVzGAIgAygJEhMKC2RlYWRfbGV0dGVyGAMgASgJEhEKCXRydW5jYXRlZBgEIAEoCBIrCghyZWNvcmRlZBgFIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZCJ4ChZHZXRFdmVudEpvdXJuZXlSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAyABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uItcBChdHZXRFdmVudEpvdXJuZXlSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSIgoIc3RhdGlvbnMYAiADKAsyEC53ZWlyLnYxLlN0YXRpb24SJAoJaW5fZmxpZ2h0GAMgAygLMhEud2Vpci52MS5JbkZsaWdodBIvCgtvdGhlcl90aW1lcxgEIAMoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJdHJ1bmNhdGVkGAUgASgIEg8KB3Vua25vd24YBiADKAkiogsKB1N0YXRpb24SKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAiABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uEi0KCGFjY2VwdGVkGAMgASgLMhkud2Vpci52MS5TdGF0aW9uLkFjY2VwdGVkSAASKQoGc3RvcmVkGAQgASgLMhcud2Vpci52MS5TdGF0aW9uLlN0b3JlZEgAEi8KCWR1cGxpY2F0ZRgFIAEoCzIaLndlaXIudjEuU3RhdGlvbi5EdXBsaWNhdGVIABI2Cg1kZWFkX2xldHRlcmVkGAYgASgLMh0ud2Vpci52MS5TdGF0aW9uLkRlYWRMZXR0ZXJlZEgAEi0KCHJlcGxheWVkGAcgASgLMhkud2Vpci52MS5TdGF0aW9uLlJlcGxheWVkSAASKwoHc2tpcHBlZBgIIAEoCzIYLndlaXIudjEuU3RhdGlvbi5Ta2lwcGVkSAASMAoKZmFubmVkX291dBgJIAEoCzIaLndlaXIudjEuU3RhdGlvbi5GYW5uZWRPdXRIABIlCghkZWxpdmVyeRgKIAEoCzIRLndlaXIudjEuRGVsaXZlcnlIABItCghyZWNvcmRlZBgLIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZEgAEi8KCWRpc21pc3NlZBgMIAEoCzIaLndlaXIudjEuU3RhdGlvbi5EaXNtaXNzZWRIABIpCgZlcmFzZWQYDiABKAsyFy53ZWlyLnYxLlN0YXRpb24uRXJhc2VkSAASKwoHZXhwaXJlZBgPIAEoCzIYLndlaXIudjEuU3RhdGlvbi5FeHBpcmVkSAASRgoVdW5zdWNjZXNzZnVsX2RlbGl2ZXJ5GBAgASgLMiUud2Vpci52MS5TdGF0aW9uLlVuc3VjY2Vzc2Z1bERlbGl2ZXJ5SAAaTgoIUmVjb3JkZWQSDQoFZW50cnkYASABKAkSDQoFc3RhdGUYAiABKAkSEAoIZmFpbHVyZXMYAyABKAUSEgoKbGFzdF9lcnJvchgEIAEoCRodCghBY2NlcHRlZBIRCglwcmluY2lwYWwYASABKAkaCAoGU3RvcmVkGmEKCUR1cGxpY2F0ZRIPCgdkaWZmZXJzGAEgASgIEhMKC2ZpcnN0X2V2ZW50GAIgASgJEi4KCmZpcnN0X3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wGlQKDERlYWRMZXR0ZXJlZBITCgtkZWFkX2xldHRlchgBIAEoCRIOCgZyZWFzb24YAiABKAkSDgoGZGV0YWlsGAMgASgJEg8KB2F0dGVtcHQYBCABKAUaUgoIUmVwbGF5ZWQSEwoLZGVhZF9sZXR0ZXIYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRIRCglwcmluY2lwYWwYAyABKAkSDQoFY2F1c2UYBCABKAkaMwoJRGlzbWlzc2VkEhMKC2RlYWRfbGV0dGVyGAEgASgJEhEKCXByaW5jaXBhbBgCIAEoCRo/CgdTa2lwcGVkEgwKBGtpbmQYASABKAkSEwoLZnJvbV9vZmZzZXQYAiABKAMSEQoJdG9fb2Zmc2V0GAMgASgDGhcKB0V4cGlyZWQSDAoEaGVsZBgBIAEoCBojCglGYW5uZWRPdXQSFgoOZGVsaXZlcnlfY291bnQYASABKAUaawoUVW5zdWNjZXNzZnVsRGVsaXZlcnkSFAoMc3Vic2NyaXB0aW9uGAEgASgJEiUKBXN0YXRlGAIgASgOMhYud2Vpci52MS5EZWxpdmVyeVN0YXRlEhYKDmZhaWx1cmVfcmVhc29uGAMgASgJGhsKBkVyYXNlZBIRCglwcmluY2lwYWwYASABKAlCCQoHc3RhdGlvbiJ8CghJbkZsaWdodBImCghwb3NpdGlvbhgBIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SFwoKaGlnaF93YXRlchgCIAEoA0gAiAEBEhQKB2xvZ19lbmQYAyABKANIAYgBAUINCgtfaGlnaF93YXRlckIKCghfbG9nX2VuZCJOChRHZXRFdmVudENoYWluUmVxdWVzdBIMCgRuYW1lGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIl4KFUdldEV2ZW50Q2hhaW5SZXNwb25zZRIjCgZldmVudHMYASADKAsyEy53ZWlyLnYxLkNoYWluRXZlbnQSEQoJdHJ1bmNhdGVkGAIgASgIEg0KBW5vdGVzGAMgAygJIt8BCgpDaGFpbkV2ZW50Eh0KBWV2ZW50GAEgASgLMg4ud2Vpci52MS5FdmVudBINCgVjYXVzZRgCIAEoCRIlCgpkZWxpdmVyaWVzGAMgAygLMhEud2Vpci52MS5EZWxpdmVyeRJGChd1bnN1Y2Nlc3NmdWxfZGVsaXZlcmllcxgEIAMoCzIlLndlaXIudjEuU3RhdGlvbi5VbnN1Y2Nlc3NmdWxEZWxpdmVyeRINCgVkZXB0aBgFIAEoBRIRCglyZXF1ZXN0ZWQYBiABKAgSEgoKdW5hdHRhY2hlZBgHIAEoCCpyCgdTdW1tYXJ5EhcKE1NVTU1BUllfVU5TUEVDSUZJRUQQABISCg5TVU1NQVJZX0ZBQ0VUUxABEhUKEVNVTU1BUllfSElTVE9HUkFNEAISEQoNU1VNTUFSWV9UT1RBTBADEhAKDFNVTU1BUllfTk9ORRAEMvsFCg1TZWFyY2hTZXJ2aWNlEmsKDFNlYXJjaEV2ZW50cxIcLndlaXIudjEuU2VhcmNoRXZlbnRzUmVxdWVzdBodLndlaXIudjEuU2VhcmNoRXZlbnRzUmVzcG9uc2UiHpACAYrnGAtldmVudHMucmVhZJDnGAHY5xgB4OcYARJfCghHZXRFdmVudBIYLndlaXIudjEuR2V0RXZlbnRSZXF1ZXN0Ghkud2Vpci52MS5HZXRFdmVudFJlc3BvbnNlIh6QAgGK5xgLZXZlbnRzLnJlYWSQ5xgB2OcYAeDnGAESbAoPR2V0RXZlbnRKb3VybmV5Eh8ud2Vpci52MS5HZXRFdmVudEpvdXJuZXlSZXF1ZXN0GiAud2Vpci52MS5HZXRFdmVudEpvdXJuZXlSZXNwb25zZSIWkAIBiucYC2V2ZW50cy5yZWFkkOcYARJmCg1HZXRFdmVudENoYWluEh0ud2Vpci52MS5HZXRFdmVudENoYWluUmVxdWVzdBoeLndlaXIudjEuR2V0RXZlbnRDaGFpblJlc3BvbnNlIhaQAgGK5xgLZXZlbnRzLnJlYWSQ5xgBEmMKDFdhaXRGb3JFdmVudBIcLndlaXIudjEuV2FpdEZvckV2ZW50UmVxdWVzdBodLndlaXIudjEuV2FpdEZvckV2ZW50UmVzcG9uc2UiFpACAYrnGAtldmVudHMucmVhZJDnGAESaQoMRXhwb3J0RXZlbnRzEhwud2Vpci52MS5FeHBvcnRFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5FeHBvcnRFdmVudHNSZXNwb25zZSIakAIBiucYC2V2ZW50cy5yZWFkkOcYAdjnGAEwARJ2Cg9BZ2dyZWdhdGVFdmVudHMSHy53ZWlyLnYxLkFnZ3JlZ2F0ZUV2ZW50c1JlcXVlc3QaIC53ZWlyLnYxLkFnZ3JlZ2F0ZUV2ZW50c1Jlc3BvbnNlIh6QAgGK5xgLZXZlbnRzLnJlYWSQ5xgB2OcYAeDnGAEwAWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_struct, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChR3ZWlyL3YxL3NlYXJjaC5wcm90bxIHd2Vpci52MSKwAQoTU2VhcmNoRXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSIwoJc3VtbWFyaWVzGAUgAygOMhAud2Vpci52MS5TdW1tYXJ5EhUKDWFsbG93X3BhcnRpYWwYBiABKAgSFAoMd2l0aF9wcmV2aWV3GAcgASgIIsQCChRTZWFyY2hFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIeCgZmYWNldHMYAyADKAsyDi53ZWlyLnYxLkZhY2V0EiUKCWhpc3RvZ3JhbRgEIAEoCzISLndlaXIudjEuSGlzdG9ncmFtEh0KBXRvdGFsGAUgASgLMg4ud2Vpci52MS5Ub3RhbBIoCgdtaXNzaW5nGAYgAygLMhcud2Vpci52MS5NaXNzaW5nU3VtbWFyeRIvCgtzZWFyY2hlZF90bxgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMgoRcGFydGlhbF9zdW1tYXJpZXMYCCADKAsyFy53ZWlyLnYxLlBhcnRpYWxTdW1tYXJ5ImAKBUZhY2V0Eg0KBWZpZWxkGAEgASgJEiMKBnZhbHVlcxgCIAMoCzITLndlaXIudjEuRmFjZXRWYWx1ZRIOCgZjYXBwZWQYAyABKAgSEwoLc2FtcGxlX3NpemUYBCABKAUiKgoKRmFjZXRWYWx1ZRINCgV2YWx1ZRgBIAEoCRINCgVjb3VudBgCIAEoAyJjCglIaXN0b2dyYW0SKwoIaW50ZXJ2YWwYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKQoHYnVja2V0cxgCIAMoCzIYLndlaXIudjEuSGlzdG9ncmFtQnVja2V0IoMBCg9IaXN0b2dyYW1CdWNrZXQSLgoKc3RhcnRfdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFY291bnQYAiABKAMSMQoRY291bnRfYnlfc2V2ZXJpdHkYAyADKAsyFi53ZWlyLnYxLlNldmVyaXR5Q291bnQiQwoNU2V2ZXJpdHlDb3VudBIjCghzZXZlcml0eRgBIAEoDjIRLndlaXIudjEuU2V2ZXJpdHkSDQoFY291bnQYAiABKAMiUAoFVG90YWwSDQoFY291bnQYASABKAMSDgoGY2FwcGVkGAIgASgIEhgKC2V4YWN0X2NvdW50GAMgASgDSACIAQFCDgoMX2V4YWN0X2NvdW50IlQKDk1pc3NpbmdTdW1tYXJ5EiEKB3N1bW1hcnkYASABKA4yEC53ZWlyLnYxLlN1bW1hcnkSDgoGcmVhc29uGAIgASgJEg8KB21lc3NhZ2UYAyABKAkikQEKDlBhcnRpYWxTdW1tYXJ5EiEKB3N1bW1hcnkYASABKA4yEC53ZWlyLnYxLlN1bW1hcnkSLgoKc3RhcnRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInwKE0V4cG9ydEV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCG9yZGVyX2J5GAIgASgJEhIKCnBhZ2VfdG9rZW4YAyABKAkSFQoNYWxsb3dfcGFydGlhbBgEIAEoCBIYChB3YWl0X2Zvcl9zdG9yaW5nGAUgASgIIpgBChRFeHBvcnRFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIvCgtzZWFyY2hlZF90bxgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOc3RvcmluZ19iZWhpbmQYBCABKAgizQIKFkFnZ3JlZ2F0ZUV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCGdyb3VwX2J5GAIgAygJEhAKA3N1bRgDIAEoCUgAiAEBEhAKA2F2ZxgEIAEoCUgBiAEBEhAKA21pbhgFIAEoCUgCiAEBEhAKA21heBgGIAEoCUgDiAEBEg4KBmxhdGVzdBgHIAEoCBIRCgl0aW1lX3pvbmUYCCABKAkSGgoNcGVyY2VudGlsZV9vZhgJIAEoCUgEiAEBEhMKC3BlcmNlbnRpbGVzGAogAygBEhUKCGRpc3RpbmN0GAsgASgJSAWIAQESDQoFbGltaXQYDCABKAUSEAoIb3JkZXJfYnkYDSABKAlCBgoEX3N1bUIGCgRfYXZnQgYKBF9taW5CBgoEX21heEIQCg5fcGVyY2VudGlsZV9vZkILCglfZGlzdGluY3QiqgEKF0FnZ3JlZ2F0ZUV2ZW50c1Jlc3BvbnNlEi4KCHByb2dyZXNzGAEgASgLMhoud2Vpci52MS5BZ2dyZWdhdGVQcm9ncmVzc0gAEioKBnJlc3VsdBgCIAEoCzIYLndlaXIudjEuQWdncmVnYXRlUmVzdWx0SAASKAoFY2h1bmsYAyABKAsyFy53ZWlyLnYxLkFnZ3JlZ2F0ZUNodW5rSABCCQoHbWVzc2FnZSI5Cg5BZ2dyZWdhdGVDaHVuaxInCgZncm91cHMYASADKAsyFy53ZWlyLnYxLkFnZ3JlZ2F0ZUdyb3VwIlMKEUFnZ3JlZ2F0ZVByb2dyZXNzEg0KBWNvdW50GAEgASgDEi8KC3NlYXJjaGVkX3RvGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLeBAoPQWdncmVnYXRlUmVzdWx0EicKBmdyb3VwcxgBIAMoCzIXLndlaXIudjEuQWdncmVnYXRlR3JvdXASDQoFY291bnQYAiABKAMSEAoDc3VtGAMgASgJSACIAQESEAoDYXZnGAQgASgJSAGIAQESEAoDbWluGAUgASgJSAKIAQESEAoDbWF4GAYgASgJSAOIAQESDwoHbWlzc2luZxgHIAEoAxITCgtub3RfbnVtYmVycxgIIAEoAxIOCgZlcmFzZWQYCSABKAMSEQoJdGltZV96b25lGAogASgJEhYKDnN0b3JpbmdfYmVoaW5kGAsgASgIEhcKD3Bvc3NpYmx5X2VyYXNlZBgMIAEoAxIuCgprZXB0X3NpbmNlGA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBITCgttYXlfYmVfbG9zdBgeIAEoCBIQCghjb21wbGV0ZRgOIAEoCBI+CgtwZXJjZW50aWxlcxgPIAMoCzIpLndlaXIudjEuQWdncmVnYXRlUmVzdWx0LlBlcmNlbnRpbGVzRW50cnkSFQoIZGlzdGluY3QYECABKANIBIgBARIYChBwZXJjZW50aWxlX2Vycm9yGBEgASgBEhgKC2dyb3VwX2NvdW50GBIgASgFSAWIAQEaMgoQUGVyY2VudGlsZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgYKBF9zdW1CBgoEX2F2Z0IGCgRfbWluQgYKBF9tYXhCCwoJX2Rpc3RpbmN0Qg4KDF9ncm91cF9jb3VudCK5AwoOQWdncmVnYXRlR3JvdXASIwoDa2V5GAEgAygLMhYuZ29vZ2xlLnByb3RvYnVmLlZhbHVlEg0KBWNvdW50GAIgASgDEhAKA3N1bRgDIAEoCUgAiAEBEhAKA2F2ZxgEIAEoCUgBiAEBEhAKA21pbhgFIAEoCUgCiAEBEhAKA21heBgGIAEoCUgDiAEBEg8KB21pc3NpbmcYByABKAMSEwoLbm90X251bWJlcnMYCCABKAMSDgoGZXJhc2VkGAkgASgDEhMKBmZpbHRlchgKIAEoCUgEiAEBEh4KBmxhdGVzdBgLIAEoCzIOLndlaXIudjEuRXZlbnQSPQoLcGVyY2VudGlsZXMYDCADKAsyKC53ZWlyLnYxLkFnZ3JlZ2F0ZUdyb3VwLlBlcmNlbnRpbGVzRW50cnkSFQoIZGlzdGluY3QYDSABKANIBYgBARoyChBQZXJjZW50aWxlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCBgoEX3N1bUIGCgRfYXZnQgYKBF9taW5CBgoEX21heEIJCgdfZmlsdGVyQgsKCV9kaXN0aW5jdCJJCg9HZXRFdmVudFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJiChBHZXRFdmVudFJlc3BvbnNlEh0KBWV2ZW50GAEgASgLMg4ud2Vpci52MS5FdmVudBIvCgtvdGhlcl90aW1lcxgCIAMoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAimAEKE1dhaXRGb3JFdmVudFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIdCgVzdGFnZRgCIAEoDjIOLndlaXIudjEuU3RhZ2USKgoHdGltZW91dBgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIoCgR0aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKeAQoUV2FpdEZvckV2ZW50UmVzcG9uc2USHQoFc3RhZ2UYASABKA4yDi53ZWlyLnYxLlN0YWdlEhIKCmRlbGl2ZXJpZXMYAiADKAkSEwoLZGVhZF9sZXR0ZXIYAyABKAkSEQoJdHJ1bmNhdGVkGAQgASgIEisKCHJlY29yZGVkGAUgASgLMhkud2Vpci52MS5TdGF0aW9uLlJlY29yZGVkIngKFkdldEV2ZW50Sm91cm5leVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCghwb3NpdGlvbhgDIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24i1wEKF0dldEV2ZW50Sm91cm5leVJlc3BvbnNlEh0KBWV2ZW50GAEgASgLMg4ud2Vpci52MS5FdmVudBIiCghzdGF0aW9ucxgCIAMoCzIQLndlaXIudjEuU3RhdGlvbhIkCglpbl9mbGlnaHQYAyADKAsyES53ZWlyLnYxLkluRmxpZ2h0Ei8KC290aGVyX3RpbWVzGAQgAygLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgl0cnVuY2F0ZWQYBSABKAgSDwoHdW5rbm93bhgGIAMoCSKiCwoHU3RhdGlvbhIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCghwb3NpdGlvbhgCIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SLQoIYWNjZXB0ZWQYAyABKAsyGS53ZWlyLnYxLlN0YXRpb24uQWNjZXB0ZWRIABIpCgZzdG9yZWQYBCABKAsyFy53ZWlyLnYxLlN0YXRpb24uU3RvcmVkSAASLwoJZHVwbGljYXRlGAUgASgLMhoud2Vpci52MS5TdGF0aW9uLkR1cGxpY2F0ZUgAEjYKDWRlYWRfbGV0dGVyZWQYBiABKAsyHS53ZWlyLnYxLlN0YXRpb24uRGVhZExldHRlcmVkSAASLQoIcmVwbGF5ZWQYByABKAsyGS53ZWlyLnYxLlN0YXRpb24uUmVwbGF5ZWRIABIrCgdza2lwcGVkGAggASgLMhgud2Vpci52MS5TdGF0aW9uLlNraXBwZWRIABIwCgpmYW5uZWRfb3V0GAkgASgLMhoud2Vpci52MS5TdGF0aW9uLkZhbm5lZE91dEgAEiUKCGRlbGl2ZXJ5GAogASgLMhEud2Vpci52MS5EZWxpdmVyeUgAEi0KCHJlY29yZGVkGAsgASgLMhkud2Vpci52MS5TdGF0aW9uLlJlY29yZGVkSAASLwoJZGlzbWlzc2VkGAwgASgLMhoud2Vpci52MS5TdGF0aW9uLkRpc21pc3NlZEgAEikKBmVyYXNlZBgOIAEoCzIXLndlaXIudjEuU3RhdGlvbi5FcmFzZWRIABIrCgdleHBpcmVkGA8gASgLMhgud2Vpci52MS5TdGF0aW9uLkV4cGlyZWRIABJGChV1bnN1Y2Nlc3NmdWxfZGVsaXZlcnkYECABKAsyJS53ZWlyLnYxLlN0YXRpb24uVW5zdWNjZXNzZnVsRGVsaXZlcnlIABpOCghSZWNvcmRlZBINCgVlbnRyeRgBIAEoCRINCgVzdGF0ZRgCIAEoCRIQCghmYWlsdXJlcxgDIAEoBRISCgpsYXN0X2Vycm9yGAQgASgJGh0KCEFjY2VwdGVkEhEKCXByaW5jaXBhbBgBIAEoCRoICgZTdG9yZWQaYQoJRHVwbGljYXRlEg8KB2RpZmZlcnMYASABKAgSEwoLZmlyc3RfZXZlbnQYAiABKAkSLgoKZmlyc3RfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAaVAoMRGVhZExldHRlcmVkEhMKC2RlYWRfbGV0dGVyGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIOCgZkZXRhaWwYAyABKAkSDwoHYXR0ZW1wdBgEIAEoBRpSCghSZXBsYXllZBITCgtkZWFkX2xldHRlchgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEhEKCXByaW5jaXBhbBgDIAEoCRINCgVjYXVzZRgEIAEoCRozCglEaXNtaXNzZWQSEwoLZGVhZF9sZXR0ZXIYASABKAkSEQoJcHJpbmNpcGFsGAIgASgJGj8KB1NraXBwZWQSDAoEa2luZBgBIAEoCRITCgtmcm9tX29mZnNldBgCIAEoAxIRCgl0b19vZmZzZXQYAyABKAMaFwoHRXhwaXJlZBIMCgRoZWxkGAEgASgIGiMKCUZhbm5lZE91dBIWCg5kZWxpdmVyeV9jb3VudBgBIAEoBRprChRVbnN1Y2Nlc3NmdWxEZWxpdmVyeRIUCgxzdWJzY3JpcHRpb24YASABKAkSJQoFc3RhdGUYAiABKA4yFi53ZWlyLnYxLkRlbGl2ZXJ5U3RhdGUSFgoOZmFpbHVyZV9yZWFzb24YAyABKAkaGwoGRXJhc2VkEhEKCXByaW5jaXBhbBgBIAEoCUIJCgdzdGF0aW9uInwKCEluRmxpZ2h0EiYKCHBvc2l0aW9uGAEgASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhIXCgpoaWdoX3dhdGVyGAIgASgDSACIAQESFAoHbG9nX2VuZBgDIAEoA0gBiAEBQg0KC19oaWdoX3dhdGVyQgoKCF9sb2dfZW5kIk4KFEdldEV2ZW50Q2hhaW5SZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiXgoVR2V0RXZlbnRDaGFpblJlc3BvbnNlEiMKBmV2ZW50cxgBIAMoCzITLndlaXIudjEuQ2hhaW5FdmVudBIRCgl0cnVuY2F0ZWQYAiABKAgSDQoFbm90ZXMYAyADKAki3wEKCkNoYWluRXZlbnQSHQoFZXZlbnQYASABKAsyDi53ZWlyLnYxLkV2ZW50Eg0KBWNhdXNlGAIgASgJEiUKCmRlbGl2ZXJpZXMYAyADKAsyES53ZWlyLnYxLkRlbGl2ZXJ5EkYKF3Vuc3VjY2Vzc2Z1bF9kZWxpdmVyaWVzGAQgAygLMiUud2Vpci52MS5TdGF0aW9uLlVuc3VjY2Vzc2Z1bERlbGl2ZXJ5Eg0KBWRlcHRoGAUgASgFEhEKCXJlcXVlc3RlZBgGIAEoCBISCgp1bmF0dGFjaGVkGAcgASgIKnIKB1N1bW1hcnkSFwoTU1VNTUFSWV9VTlNQRUNJRklFRBAAEhIKDlNVTU1BUllfRkFDRVRTEAESFQoRU1VNTUFSWV9ISVNUT0dSQU0QAhIRCg1TVU1NQVJZX1RPVEFMEAMSEAoMU1VNTUFSWV9OT05FEAQy+wUKDVNlYXJjaFNlcnZpY2USawoMU2VhcmNoRXZlbnRzEhwud2Vpci52MS5TZWFyY2hFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5TZWFyY2hFdmVudHNSZXNwb25zZSIekAIBiucYC2V2ZW50cy5yZWFkkOcYAdjnGAHg5xgBEl8KCEdldEV2ZW50Ehgud2Vpci52MS5HZXRFdmVudFJlcXVlc3QaGS53ZWlyLnYxLkdldEV2ZW50UmVzcG9uc2UiHpACAYrnGAtldmVudHMucmVhZJDnGAHY5xgB4OcYARJsCg9HZXRFdmVudEpvdXJuZXkSHy53ZWlyLnYxLkdldEV2ZW50Sm91cm5leVJlcXVlc3QaIC53ZWlyLnYxLkdldEV2ZW50Sm91cm5leVJlc3BvbnNlIhaQAgGK5xgLZXZlbnRzLnJlYWSQ5xgBEmYKDUdldEV2ZW50Q2hhaW4SHS53ZWlyLnYxLkdldEV2ZW50Q2hhaW5SZXF1ZXN0Gh4ud2Vpci52MS5HZXRFdmVudENoYWluUmVzcG9uc2UiFpACAYrnGAtldmVudHMucmVhZJDnGAESYwoMV2FpdEZvckV2ZW50Ehwud2Vpci52MS5XYWl0Rm9yRXZlbnRSZXF1ZXN0Gh0ud2Vpci52MS5XYWl0Rm9yRXZlbnRSZXNwb25zZSIWkAIBiucYC2V2ZW50cy5yZWFkkOcYARJpCgxFeHBvcnRFdmVudHMSHC53ZWlyLnYxLkV4cG9ydEV2ZW50c1JlcXVlc3QaHS53ZWlyLnYxLkV4cG9ydEV2ZW50c1Jlc3BvbnNlIhqQAgGK5xgLZXZlbnRzLnJlYWSQ5xgB2OcYATABEnYKD0FnZ3JlZ2F0ZUV2ZW50cxIfLndlaXIudjEuQWdncmVnYXRlRXZlbnRzUmVxdWVzdBogLndlaXIudjEuQWdncmVnYXRlRXZlbnRzUmVzcG9uc2UiHpACAYrnGAtldmVudHMucmVhZJDnGAHY5xgB4OcYATABYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_struct, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * Request for SearchEvents.
@@ -538,8 +538,9 @@ export type AggregateEventsRequest = Message<"weir.v1.AggregateEventsRequest"> &
   filter: string;
 
   /**
-   * Up to three of: a string attribute such as "type", "severity", "ext.NAME", "data.PATH" without [*], or the "minute",
-   * "hour", "day" or "month" of the event's time. If empty, all events form one group.
+   * Up to three of: a string attribute such as "type", "severity", "ext.NAME", "data.PATH" without [*], or a period of
+   * the event's time: "minute", "5m", "10m", "15m", "30m", "hour", "day", "week" or "month". If empty, all events form
+   * one group.
    *
    * @generated from field: repeated string group_by = 2;
    */
@@ -582,12 +583,56 @@ export type AggregateEventsRequest = Message<"weir.v1.AggregateEventsRequest"> &
   latest: boolean;
 
   /**
-   * The time zone of minutes, hours, days and months: a name such as "Europe/Berlin", or an offset such as "+09:00".
-   * Default: "UTC".
+   * The time zone of the periods: a name such as "Europe/Berlin", or an offset such as "+09:00". Default: "UTC".
    *
    * @generated from field: string time_zone = 8;
    */
   timeZone: string;
+
+  /**
+   * The field whose percentiles to find, as in `sum`.
+   *
+   * @generated from field: optional string percentile_of = 9;
+   */
+  percentileOf?: string | undefined;
+
+  /**
+   * Up to ten different ranks from 0 to 100, with at most three decimal places. Default: 50, 95 and 99. The percentile
+   * p is the smallest of the numbers that at least p % of them do not exceed, as in PostgreSQL's percentile_disc.
+   * Requires `percentile_of`.
+   *
+   * @generated from field: repeated double percentiles = 10;
+   */
+  percentiles: number[];
+
+  /**
+   * The field whose different values to count: a string attribute such as "subject", "ext.NAME", or "data.PATH", which
+   * may include [*]. Values are compared as text, so 7 and "7" are one value. Null, objects and arrays count as
+   * `missing`. The groups' counts may add up to 1,500,000.
+   *
+   * @generated from field: optional string distinct = 11;
+   */
+  distinct?: string | undefined;
+
+  /**
+   * Returns only the first groups, at most 100,000. The totals still cover all groups. With a limit, the events may
+   * form 100,000 groups. 0 returns all groups, of which there may be 10,000.
+   *
+   * @generated from field: int32 limit = 12;
+   */
+  limit: number;
+
+  /**
+   * The order of the groups: "key", "count", or a value that the request asks for, which is "sum", "avg", "min", "max",
+   * "distinct" or a percentile such as "p95". It is ascending unless " desc" follows. Groups that lack the value come
+   * last either way, and ties are ordered by key. Keys are compared in the order of `group_by`: periods by time, and
+   * other values as text, by code point, with null last.
+   *
+   * By default, groups are in time order if `group_by` has a period, and then by sum and by count, largest first.
+   *
+   * @generated from field: string order_by = 13;
+   */
+  orderBy: string;
 };
 
 /**
@@ -598,7 +643,7 @@ export const AggregateEventsRequestSchema: GenMessage<AggregateEventsRequest> = 
   messageDesc(file_weir_v1_search, 12);
 
 /**
- * A progress report, or the result.
+ * A progress report, some of the groups, or the result.
  *
  * @generated from message weir.v1.AggregateEventsResponse
  */
@@ -624,6 +669,14 @@ export type AggregateEventsResponse = Message<"weir.v1.AggregateEventsResponse">
      */
     value: AggregateResult;
     case: "result";
+  } | {
+    /**
+     * The next groups of a large result. Sent only if the request has a `limit`.
+     *
+     * @generated from field: weir.v1.AggregateChunk chunk = 3;
+     */
+    value: AggregateChunk;
+    case: "chunk";
   } | { case: undefined; value?: undefined };
 };
 
@@ -633,6 +686,28 @@ export type AggregateEventsResponse = Message<"weir.v1.AggregateEventsResponse">
  */
 export const AggregateEventsResponseSchema: GenMessage<AggregateEventsResponse> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 13);
+
+/**
+ * A part of a large result. The whole list of groups is those of each chunk, in the order of the messages, followed by
+ * those of the result. Discard the chunks if the call ends without a result.
+ *
+ * @generated from message weir.v1.AggregateChunk
+ */
+export type AggregateChunk = Message<"weir.v1.AggregateChunk"> & {
+  /**
+   * About 1 MiB of groups.
+   *
+   * @generated from field: repeated weir.v1.AggregateGroup groups = 1;
+   */
+  groups: AggregateGroup[];
+};
+
+/**
+ * Describes the message weir.v1.AggregateChunk.
+ * Use `create(AggregateChunkSchema)` to create a new message.
+ */
+export const AggregateChunkSchema: GenMessage<AggregateChunk> = /*@__PURE__*/
+  messageDesc(file_weir_v1_search, 14);
 
 /**
  * How far an aggregation has come.
@@ -660,7 +735,7 @@ export type AggregateProgress = Message<"weir.v1.AggregateProgress"> & {
  * Use `create(AggregateProgressSchema)` to create a new message.
  */
 export const AggregateProgressSchema: GenMessage<AggregateProgress> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 14);
+  messageDesc(file_weir_v1_search, 15);
 
 /**
  * The groups, the totals of all matching events, and what they may lack.
@@ -669,7 +744,7 @@ export const AggregateProgressSchema: GenMessage<AggregateProgress> = /*@__PURE_
  */
 export type AggregateResult = Message<"weir.v1.AggregateResult"> & {
   /**
-   * In time order if `group_by` has a period, and then by sum and by count, largest first. No group is empty.
+   * The groups that no chunk had, in the order of `order_by`. No group is empty.
    *
    * @generated from field: repeated weir.v1.AggregateGroup groups = 1;
    */
@@ -712,14 +787,16 @@ export type AggregateResult = Message<"weir.v1.AggregateResult"> & {
   max?: string | undefined;
 
   /**
-   * How many events lack a field of `sum`, `avg`, `min` or `max`, or have a payload that cannot be read.
+   * How many events lack a field of `sum`, `avg`, `min`, `max`, `percentile_of` or `distinct`, or have a payload that
+   * cannot be read.
    *
    * @generated from field: int64 missing = 7;
    */
   missing: bigint;
 
   /**
-   * How many events have a value in one of those fields that is not a number, such as null or "1,000".
+   * How many events have something else where a number is needed, such as null or "1,000". For percentiles, that
+   * includes a number beyond the range of a double, such as 1e400.
    *
    * @generated from field: int64 not_numbers = 8;
    */
@@ -772,12 +849,45 @@ export type AggregateResult = Message<"weir.v1.AggregateResult"> & {
 
   /**
    * True if `missing`, `not_numbers`, `erased` and `possibly_erased` are 0, none of `kept_since`, `storing_behind` and
-   * `may_be_lost` is set, and every requested latest event is whole. Erased events do not make a count incomplete if the
-   * request uses only fields that erasure keeps, such as the type and the time.
+   * `may_be_lost` is set, every requested latest event is whole, and `percentile_error` is 0. Erased events do not make
+   * a count incomplete if the request uses only fields that erasure keeps, such as the type and the time. Groups that
+   * `limit` leaves out do not make a result incomplete: compare `group_count` with the limit.
    *
    * @generated from field: bool complete = 14;
    */
   complete: boolean;
+
+  /**
+   * The percentiles as decimals, by names such as "p95" and "p99.9". Empty if there is no number.
+   *
+   * @generated from field: map<string, string> percentiles = 15;
+   */
+  percentiles: { [key: string]: string };
+
+  /**
+   * The number of different values among all events. A value that is in several groups counts once. Set if it was
+   * requested.
+   *
+   * @generated from field: optional int64 distinct = 16;
+   */
+  distinct?: bigint | undefined;
+
+  /**
+   * 0 if all percentiles are exact. Otherwise the bound of their relative error, such as 0.00006. They are rounded if
+   * the groups have more than 1,500,000 different numbers together, or if a number has more digits than a double holds.
+   *
+   * @generated from field: double percentile_error = 17;
+   */
+  percentileError: number;
+
+  /**
+   * The number of groups, including those that `limit` leaves out. Only a server of Weir 0.13 or older leaves it unset.
+   * Such a server ignores `percentile_of`, `percentiles`, `distinct`, `limit` and `order_by`, so a client that has set
+   * one of them must then reject the result.
+   *
+   * @generated from field: optional int32 group_count = 18;
+   */
+  groupCount?: number | undefined;
 };
 
 /**
@@ -785,7 +895,7 @@ export type AggregateResult = Message<"weir.v1.AggregateResult"> & {
  * Use `create(AggregateResultSchema)` to create a new message.
  */
 export const AggregateResultSchema: GenMessage<AggregateResult> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 15);
+  messageDesc(file_weir_v1_search, 16);
 
 /**
  * The events that have the same values in the fields of `group_by`.
@@ -795,8 +905,9 @@ export const AggregateResultSchema: GenMessage<AggregateResult> = /*@__PURE__*/
 export type AggregateGroup = Message<"weir.v1.AggregateGroup"> & {
   /**
    * A string or null for each entry of `group_by`. Values are grouped as text, so 7 and "7" are one group. Null stands
-   * for a missing value and for null, and "{…}" for any object or array. A minute or an hour is its start with the
-   * zone's offset, like "2026-11-30T09:00:00+01:00". A day is like "2026-11-30", and a month like "2026-11".
+   * for a missing value and for null, and "{…}" for any object or array. A period of up to an hour is its start with
+   * the zone's offset, like "2026-11-30T09:00:00+01:00". A day is like "2026-11-30", a week is the day of its Monday,
+   * and a month is like "2026-11".
    *
    * @generated from field: repeated google.protobuf.Value key = 1;
    */
@@ -872,6 +983,20 @@ export type AggregateGroup = Message<"weir.v1.AggregateGroup"> & {
    * @generated from field: weir.v1.Event latest = 11;
    */
   latest?: Event | undefined;
+
+  /**
+   * As in AggregateResult.
+   *
+   * @generated from field: map<string, string> percentiles = 12;
+   */
+  percentiles: { [key: string]: string };
+
+  /**
+   * The number of different values in this group. Set if it was requested.
+   *
+   * @generated from field: optional int64 distinct = 13;
+   */
+  distinct?: bigint | undefined;
 };
 
 /**
@@ -879,7 +1004,7 @@ export type AggregateGroup = Message<"weir.v1.AggregateGroup"> & {
  * Use `create(AggregateGroupSchema)` to create a new message.
  */
 export const AggregateGroupSchema: GenMessage<AggregateGroup> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 16);
+  messageDesc(file_weir_v1_search, 17);
 
 /**
  * Request for GetEvent.
@@ -908,7 +1033,7 @@ export type GetEventRequest = Message<"weir.v1.GetEventRequest"> & {
  * Use `create(GetEventRequestSchema)` to create a new message.
  */
 export const GetEventRequestSchema: GenMessage<GetEventRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17);
+  messageDesc(file_weir_v1_search, 18);
 
 /**
  * Response for GetEvent.
@@ -936,7 +1061,7 @@ export type GetEventResponse = Message<"weir.v1.GetEventResponse"> & {
  * Use `create(GetEventResponseSchema)` to create a new message.
  */
 export const GetEventResponseSchema: GenMessage<GetEventResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18);
+  messageDesc(file_weir_v1_search, 19);
 
 /**
  * Request for WaitForEvent.
@@ -979,7 +1104,7 @@ export type WaitForEventRequest = Message<"weir.v1.WaitForEventRequest"> & {
  * Use `create(WaitForEventRequestSchema)` to create a new message.
  */
 export const WaitForEventRequestSchema: GenMessage<WaitForEventRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 19);
+  messageDesc(file_weir_v1_search, 20);
 
 /**
  * Response for WaitForEvent.
@@ -1031,7 +1156,7 @@ export type WaitForEventResponse = Message<"weir.v1.WaitForEventResponse"> & {
  * Use `create(WaitForEventResponseSchema)` to create a new message.
  */
 export const WaitForEventResponseSchema: GenMessage<WaitForEventResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 20);
+  messageDesc(file_weir_v1_search, 21);
 
 /**
  * Request for GetEventJourney.
@@ -1068,7 +1193,7 @@ export type GetEventJourneyRequest = Message<"weir.v1.GetEventJourneyRequest"> &
  * Use `create(GetEventJourneyRequestSchema)` to create a new message.
  */
 export const GetEventJourneyRequestSchema: GenMessage<GetEventJourneyRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 21);
+  messageDesc(file_weir_v1_search, 22);
 
 /**
  * Response for GetEventJourney.
@@ -1127,7 +1252,7 @@ export type GetEventJourneyResponse = Message<"weir.v1.GetEventJourneyResponse">
  * Use `create(GetEventJourneyResponseSchema)` to create a new message.
  */
 export const GetEventJourneyResponseSchema: GenMessage<GetEventJourneyResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 22);
+  messageDesc(file_weir_v1_search, 23);
 
 /**
  * One step in an event's journey.
@@ -1269,7 +1394,7 @@ export type Station = Message<"weir.v1.Station"> & {
  * Use `create(StationSchema)` to create a new message.
  */
 export const StationSchema: GenMessage<Station> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23);
+  messageDesc(file_weir_v1_search, 24);
 
 /**
  * An application recorded the event in a transactional outbox. `position` is set once it is published. The step is
@@ -1315,7 +1440,7 @@ export type Station_Recorded = Message<"weir.v1.Station.Recorded"> & {
  * Use `create(Station_RecordedSchema)` to create a new message.
  */
 export const Station_RecordedSchema: GenMessage<Station_Recorded> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 0);
+  messageDesc(file_weir_v1_search, 24, 0);
 
 /**
  * The event was accepted and written to the event log.
@@ -1336,7 +1461,7 @@ export type Station_Accepted = Message<"weir.v1.Station.Accepted"> & {
  * Use `create(Station_AcceptedSchema)` to create a new message.
  */
 export const Station_AcceptedSchema: GenMessage<Station_Accepted> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 1);
+  messageDesc(file_weir_v1_search, 24, 1);
 
 /**
  * The event's row was committed. `position` is the record that the row came from.
@@ -1351,7 +1476,7 @@ export type Station_Stored = Message<"weir.v1.Station.Stored"> & {
  * Use `create(Station_StoredSchema)` to create a new message.
  */
 export const Station_StoredSchema: GenMessage<Station_Stored> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 2);
+  messageDesc(file_weir_v1_search, 24, 2);
 
 /**
  * A later record had the source, id and time of a stored event, or its idempotency key, so it did not get its own row.
@@ -1387,7 +1512,7 @@ export type Station_Duplicate = Message<"weir.v1.Station.Duplicate"> & {
  * Use `create(Station_DuplicateSchema)` to create a new message.
  */
 export const Station_DuplicateSchema: GenMessage<Station_Duplicate> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 3);
+  messageDesc(file_weir_v1_search, 24, 3);
 
 /**
  * The record could not be stored and became a dead letter.
@@ -1430,7 +1555,7 @@ export type Station_DeadLettered = Message<"weir.v1.Station.DeadLettered"> & {
  * Use `create(Station_DeadLetteredSchema)` to create a new message.
  */
 export const Station_DeadLetteredSchema: GenMessage<Station_DeadLettered> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 4);
+  messageDesc(file_weir_v1_search, 24, 4);
 
 /**
  * A dead letter's record was republished. `position` is the new record.
@@ -1473,7 +1598,7 @@ export type Station_Replayed = Message<"weir.v1.Station.Replayed"> & {
  * Use `create(Station_ReplayedSchema)` to create a new message.
  */
 export const Station_ReplayedSchema: GenMessage<Station_Replayed> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 5);
+  messageDesc(file_weir_v1_search, 24, 5);
 
 /**
  * An operator resolved a dead letter without a replay. `position` is the dead letter's record.
@@ -1501,7 +1626,7 @@ export type Station_Dismissed = Message<"weir.v1.Station.Dismissed"> & {
  * Use `create(Station_DismissedSchema)` to create a new message.
  */
 export const Station_DismissedSchema: GenMessage<Station_Dismissed> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 6);
+  messageDesc(file_weir_v1_search, 24, 6);
 
 /**
  * The consumer group moved past the position without reading a record.
@@ -1540,7 +1665,7 @@ export type Station_Skipped = Message<"weir.v1.Station.Skipped"> & {
  * Use `create(Station_SkippedSchema)` to create a new message.
  */
 export const Station_SkippedSchema: GenMessage<Station_Skipped> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 7);
+  messageDesc(file_weir_v1_search, 24, 7);
 
 /**
  * The event was stored from `position`, and retention has since removed it. The station has no time. It is known if
@@ -1562,7 +1687,7 @@ export type Station_Expired = Message<"weir.v1.Station.Expired"> & {
  * Use `create(Station_ExpiredSchema)` to create a new message.
  */
 export const Station_ExpiredSchema: GenMessage<Station_Expired> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 8);
+  messageDesc(file_weir_v1_search, 24, 8);
 
 /**
  * Deliveries were created together with the event's row. There is no such station if no subscription matched, or
@@ -1584,7 +1709,7 @@ export type Station_FannedOut = Message<"weir.v1.Station.FannedOut"> & {
  * Use `create(Station_FannedOutSchema)` to create a new message.
  */
 export const Station_FannedOutSchema: GenMessage<Station_FannedOut> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 9);
+  messageDesc(file_weir_v1_search, 24, 9);
 
 /**
  * A delivery did not succeed, and retention has since removed it with its attempts. The station's time is when the
@@ -1622,7 +1747,7 @@ export type Station_UnsuccessfulDelivery = Message<"weir.v1.Station.Unsuccessful
  * Use `create(Station_UnsuccessfulDeliverySchema)` to create a new message.
  */
 export const Station_UnsuccessfulDeliverySchema: GenMessage<Station_UnsuccessfulDelivery> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 10);
+  messageDesc(file_weir_v1_search, 24, 10);
 
 /**
  * The content of the event, or of its dead letter, was erased.
@@ -1643,7 +1768,7 @@ export type Station_Erased = Message<"weir.v1.Station.Erased"> & {
  * Use `create(Station_ErasedSchema)` to create a new message.
  */
 export const Station_ErasedSchema: GenMessage<Station_Erased> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 23, 11);
+  messageDesc(file_weir_v1_search, 24, 11);
 
 /**
  * A record that has not been consumed.
@@ -1679,7 +1804,7 @@ export type InFlight = Message<"weir.v1.InFlight"> & {
  * Use `create(InFlightSchema)` to create a new message.
  */
 export const InFlightSchema: GenMessage<InFlight> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 24);
+  messageDesc(file_weir_v1_search, 25);
 
 /**
  * Request for GetEventChain.
@@ -1708,7 +1833,7 @@ export type GetEventChainRequest = Message<"weir.v1.GetEventChainRequest"> & {
  * Use `create(GetEventChainRequestSchema)` to create a new message.
  */
 export const GetEventChainRequestSchema: GenMessage<GetEventChainRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 25);
+  messageDesc(file_weir_v1_search, 26);
 
 /**
  * Response for GetEventChain.
@@ -1743,7 +1868,7 @@ export type GetEventChainResponse = Message<"weir.v1.GetEventChainResponse"> & {
  * Use `create(GetEventChainResponseSchema)` to create a new message.
  */
 export const GetEventChainResponseSchema: GenMessage<GetEventChainResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 26);
+  messageDesc(file_weir_v1_search, 27);
 
 /**
  * One event in a chain.
@@ -1809,7 +1934,7 @@ export type ChainEvent = Message<"weir.v1.ChainEvent"> & {
  * Use `create(ChainEventSchema)` to create a new message.
  */
 export const ChainEventSchema: GenMessage<ChainEvent> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 27);
+  messageDesc(file_weir_v1_search, 28);
 
 /**
  * A summary of all matching events that can be returned with a page.
@@ -1987,18 +2112,20 @@ export const SearchService: GenService<{
     output: typeof ExportEventsResponseSchema;
   },
   /**
-   * Counts the matching events, in total and by group, and computes exact sums, averages, minimums and maximums, and
-   * each group's latest event. A slow call streams progress messages. The last message has the result, and a call that
-   * fails or is cancelled has none. Check the result's `complete` before you rely on it.
+   * Counts the matching events, in total and by group, and computes sums, averages, minimums, maximums, percentiles,
+   * distinct counts and each group's latest event. A slow call streams progress messages. The last message has the
+   * result, and a call that fails or is cancelled has none. If the request has a `limit`, the first groups may come in
+   * messages before the result. Check the result's `complete` before you rely on it.
    *
    * If the caller may read every event, the call first waits up to five seconds until the events that were accepted
    * before it are stored. An event that is stored during the call may or may not be counted, but never twice.
    *
    * Errors:
-   * - INVALID_ARGUMENT if the filter is invalid (INVALID_FILTER), or a field or the time zone cannot be used
+   * - INVALID_ARGUMENT if the filter is invalid (INVALID_FILTER), or another field of the request is
    *   (INVALID_AGGREGATION).
-   * - FAILED_PRECONDITION if the events form more than 10,000 groups (TOO_MANY_GROUPS), the groups' keys have more than
-   *   4,000,000 characters together (GROUP_KEYS_TOO_LONG), or the result exceeds 16 MiB (RESULT_TOO_LARGE).
+   * - FAILED_PRECONDITION if the events form more than 10,000 groups, or 100,000 with a `limit` (TOO_MANY_GROUPS), the
+   *   groups' keys have more than 4,000,000 characters together (GROUP_KEYS_TOO_LONG), the groups have too many
+   *   different values (TOO_MANY_VALUES), or the result exceeds 16 MiB, or 256 MiB with a `limit` (RESULT_TOO_LARGE).
    * - DEADLINE_EXCEEDED after WEIR_MAX_STREAM_DURATION or when the access token expires, and with QUERY_TIMEOUT if a
    *   viewer token's call takes more than 10 s.
    * - UNAVAILABLE, with RetryInfo, if too many aggregations and exports are running (STREAM_CAPACITY), the store is
