@@ -20,6 +20,8 @@ export interface Semaphore {
    * @param priority defaults to "soon".
    */
   acquire(signal: AbortSignal, priority?: Priority): Promise<Disposable | undefined>;
+  /** Takes a permit if one is free now. */
+  tryAcquire(): Disposable | undefined;
   /** The number of waiting callers. */
   readonly waiting: number;
 }
@@ -49,13 +51,18 @@ export function createSemaphore({ concurrency, queue, waitMs }: SemaphoreOptions
     };
   };
 
+  const tryAcquire = (): Disposable | undefined => {
+    if (running >= concurrency) return undefined;
+    running += 1;
+    return createPermit();
+  };
+
   return {
+    tryAcquire,
     async acquire(signal, priority = "soon") {
       signal.throwIfAborted();
-      if (running < concurrency) {
-        running += 1;
-        return createPermit();
-      }
+      const free = tryAcquire();
+      if (free !== undefined) return free;
       if (waitingCount() >= queue) {
         const last = priority === "soon" ? [...waiting.later].at(-1) : undefined;
         if (last === undefined) return undefined;

@@ -1,8 +1,10 @@
+import { setImmediate } from "node:timers/promises";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { NullValue, type Value, ValueSchema } from "@bufbuild/protobuf/wkt";
 import { type Aggregation } from "#core/aggregate/aggregation.ts";
-import { AggregateLimitError, MAX_RESULT_BYTES } from "#core/aggregate/limits.ts";
-import { describeGroup, sortedGroups, type Totals } from "#core/aggregate/result.ts";
+import { type Group } from "#core/aggregate/group.ts";
+import { checkLimit } from "#core/aggregate/limits.ts";
+import { describeGroup, type Totals } from "#core/aggregate/result.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
 import { type Cursor, cursorOf } from "#core/store/search.ts";
@@ -11,9 +13,9 @@ import { type AggregateGroup, AggregateGroupSchema } from "#gen/weir/v1/search_p
 import { forEachInTurns } from "#runtime/in-turns.ts";
 import { shownTo, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { type Viewer } from "../tenants/viewer.ts";
-import { type WorkMeter } from "../tenants/work.ts";
+import { timeRead, type WorkMeter } from "../tenants/work.ts";
 
-/** The context of {@link toGroupMessages}. */
+/** The context of {@link toChunks}. */
 export interface GroupsContext {
   /** Reads the matching, visible events at some cursors. */
   readonly eventsAt: (cursors: readonly Cursor[]) => AsyncIterable<readonly StoredEvent[]>;
@@ -24,68 +26,109 @@ export interface GroupsContext {
   readonly signal: AbortSignal;
 }
 
+/** Consecutive groups of a result. */
+export interface Chunk {
+  readonly groups: readonly AggregateGroup[];
+  /** At least their size in protobuf. */
+  readonly bytes: number;
+}
+
 /** More than a group's counts, tags and lengths take. */
 const GROUP_BYTES = 100;
+/** Encoding a chunk takes a few milliseconds. A chunk of one group can have more bytes. */
+const CHUNK = { groups: 256, bytes: 1024 * 1024 };
 
 /**
- * Returns a result's groups in order, with their latest events if the plan has `latest`. `isWhole` is false if one of
- * those events is erased or gone.
+ * Yields the messages of some groups in order, with their latest events if the plan has `latest`. It reads a chunk's events
+ * only when that chunk is asked for.
  *
- * @throws AggregateLimitError as soon as the messages are too large.
+ * @throws AggregateLimitError as soon as the messages are too large together.
  */
-export async function toGroupMessages(
+export async function* toChunks(
   aggregation: Aggregation,
-  { eventsAt, viewer, json, work, signal }: GroupsContext,
-): Promise<{ readonly groups: AggregateGroup[]; readonly isWhole: boolean }> {
+  groups: readonly Group[],
+  context: GroupsContext,
+): AsyncGenerator<Chunk> {
+  let size = CHUNK.groups;
   let bytes = 0;
-  const addBytes = (more: number): void => {
-    bytes += more;
-    if (bytes > MAX_RESULT_BYTES) throw new AggregateLimitError("RESULT_TOO_LARGE");
-  };
+  let start = 0;
+  while (start < groups.length) {
+    const some = groups.slice(start, start + size);
+    const chunk = await toChunk(aggregation, some, context);
+    if (chunk === undefined) {
+      size = Math.ceil(some.length / 4);
+      continue;
+    }
+    bytes += chunk.bytes;
+    checkLimit(aggregation.plan.limit === undefined ? "resultWithoutLimit" : "result", bytes);
+    yield chunk;
+    start += some.length;
+    if (chunk.bytes < CHUNK.bytes / 4) size = Math.min(2 * size, CHUNK.groups);
+  }
+}
 
-  const startedAt = performance.now();
-  const sorted = sortedGroups(aggregation);
-  const groups: AggregateGroup[] = [];
-  await forEachInTurns(sorted, signal, (group) => {
-    const totals = describeGroup(aggregation, group);
-    const { key, filter, sum, avg, min, max } = totals;
-    addBytes(GROUP_BYTES + Buffer.byteLength([...key, filter, sum, avg, min, max].join("")));
-    groups.push(create(AggregateGroupSchema, { ...totals, ...toCounts(totals), key: key.map(toValue) }));
-  });
-  work.record({ readMs: performance.now() - startedAt });
-  if (!aggregation.plan.latest) return { groups, isWhole: true };
+/** Returns undefined as soon as the groups turn out to be too large for one chunk. */
+async function toChunk(
+  aggregation: Aggregation,
+  groups: readonly Group[],
+  { eventsAt, viewer, json, work, signal }: GroupsContext,
+): Promise<Chunk | undefined> {
+  const messages: AggregateGroup[] = [];
+  let bytes = 0;
+  const isTooLarge = (): boolean => bytes > CHUNK.bytes && groups.length > 1;
+  // A chunk can be too short to pause, and sending it may not pause either.
+  await setImmediate();
+  {
+    using _ = timeRead(work);
+    await forEachInTurns(groups, signal, (group) => {
+      const totals = describeGroup(aggregation, group);
+      const { key, filter, sum, avg, min, max, percentiles = {} } = totals;
+      const texts = [...key, filter, sum, avg, min, max, ...Object.entries(percentiles).flat()];
+      bytes += GROUP_BYTES + Buffer.byteLength(texts.join(""));
+      messages.push(create(AggregateGroupSchema, { ...toTotalsFields(totals), key: key.map(toValue), filter }));
+    });
+  }
+  if (isTooLarge()) return undefined;
+  if (!aggregation.plan.latest) return { groups: messages, bytes };
 
-  const cursors = sorted.map(({ latest }) => latest);
+  const cursors = groups.map(({ latest }) => latest);
   const indexesAt = Map.groupBy(cursors.keys(), (index) => textOf(cursors[index]!));
-  for await (const events of eventsAt(cursors))
+  for await (const events of eventsAt(cursors)) {
     await forEachInTurns(events, signal, (stored) => {
       const event = examine(stored);
       // Events of different logs can share a cursor, and an erasure can have moved the event to another group.
       const index = indexesAt
         .get(textOf(cursorOf(stored)))
         ?.find((each) =>
-          sorted[each]!.keyIds.every((id, level) => aggregation.keys[level]!.isKeyOf(id, event)),
+          groups[each]!.keyIds.every((id, level) => aggregation.keys[level]!.isKeyOf(id, event)),
         );
       if (index === undefined) return;
       const latest = shownTo(viewer, toEventMessage(viewOf(stored), json));
-      addBytes(toBinary(EventSchema, latest).byteLength);
-      groups[index]!.latest = latest;
+      bytes += toBinary(EventSchema, latest).byteLength;
+      messages[index]!.latest = latest;
     });
-  return { groups, isWhole: groups.every(({ latest }) => latest && latest.eraseTime === undefined) };
+    if (isTooLarge()) return undefined;
+  }
+  return { groups: messages, bytes };
 }
 
-/** The counts of a group or a result, as a message has them. */
-export function toCounts({
-  count,
-  missing,
-  notNumbers,
-  erased,
-}: Totals): Pick<AggregateGroup, "count" | "missing" | "notNumbers" | "erased"> {
+/** The fields that a group's message and the result have in common. */
+export type TotalsFields = Omit<AggregateGroup, "$typeName" | "$unknown" | "key" | "filter" | "latest">;
+
+/** Converts the totals of a group or a result. */
+export function toTotalsFields(totals: Totals): TotalsFields {
+  const { count, missing, notNumbers, erased, sum, avg, min, max, percentiles = {}, distinct } = totals;
   return {
     count: BigInt(count),
     missing: BigInt(missing),
     notNumbers: BigInt(notNumbers),
     erased: BigInt(erased),
+    sum,
+    avg,
+    min,
+    max,
+    percentiles,
+    distinct: distinct === undefined ? undefined : BigInt(distinct),
   };
 }
 

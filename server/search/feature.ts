@@ -4,6 +4,7 @@ import { hasErasedItems } from "#postgres/erasures/list.ts";
 import { openPool, READING, type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
+import { createAggregateMemory } from "./aggregate-memory.ts";
 import { createExportAdmission } from "./export-admission.ts";
 import { findKeptSince } from "./kept-since.ts";
 import { mayHaveLostEvents } from "./known-losses.ts";
@@ -30,6 +31,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     schema,
     semaphore,
     admitExport: createExportAdmission(exports, tenantsOnly),
+    leaseMemory: createAggregateMemory(tenantsOnly),
     waitForStoring: createWaitForStoring(context),
     mayHaveLost: (signal) => mayHaveLostEvents(exportDatabase, sources, signal),
     mayHaveErased: (signal) => hasErasedItems(exportDatabase, signal),

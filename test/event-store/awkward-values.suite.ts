@@ -3,7 +3,8 @@ import { beforeAll, describe, expect, test } from "vitest";
 
 import { Aggregation } from "#core/aggregate/aggregation.ts";
 import { type AggregateRequest, planAggregation } from "#core/aggregate/query.ts";
-import { describeGroup, sortedGroups, totalsOfAll } from "#core/aggregate/result.ts";
+import { describeGroup } from "#core/aggregate/result.ts";
+import { sortedGroups, totalsOfAll } from "#core/testing/aggregation.ts";
 import { toErased } from "#core/erasures/erased.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { parseFilter } from "#core/filter/parse.ts";

@@ -5,7 +5,8 @@ import { TENANT_FIELDS } from "../filter/field.ts";
 import { type Sketch, stored } from "../testing/event-sketch.ts";
 import { Aggregation } from "./aggregation.ts";
 import { type AggregateRequest, planAggregation } from "./query.ts";
-import { describeGroup, sortedGroups, totalsOfAll } from "./result.ts";
+import { describeGroup } from "./result.ts";
+import { sortedGroups, totalsOfAll } from "../testing/aggregation.ts";
 
 const EVERY_MEASURE = { sum: "data.v", avg: "data.v", min: "data.v", max: "data.v" };
 
@@ -205,7 +206,7 @@ test.each([
   [{ sum: "taxCents" }, '"taxCents". Write data.taxCents for a member of the payload.'],
   [{ max: "tip" }, '"tip". Write data.tip'],
   [{ groupBy: ["tenant"] }, "or ext.tenant for an extension"],
-  [{ groupBy: ["week"] }, "group by minute, hour, day or month"],
+  [{ groupBy: ["quarter"] }, "or by minute, 5m, 10m, 15m, 30m, hour, day, week or month"],
   [{ groupBy: ["hours"] }, "Did you mean hour?"],
   [{ groupBy: ["partition"] }, "A position in the event log"],
   [{ sum: "" }, 'Cannot sum "".'],
@@ -214,7 +215,7 @@ test.each([
   [{ groupBy: ["typ"] }, "Did you mean type?"],
   [{ groupBy: ["tags"] }, "several values"],
   [{ groupBy: ["data.lines[*].sku"] }, "several values"],
-  [{ groupBy: ["time"] }, "use day"],
+  [{ groupBy: ["time"] }, "To group by time, use minute"],
   [{ groupBy: ["id", "type", "source", "day"] }, "at most 3 fields"],
   [{ groupBy: ["day"], timeZone: "Mars" }, 'Unknown time zone "Mars"'],
   [

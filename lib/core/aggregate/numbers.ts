@@ -1,7 +1,8 @@
-import { compareDecimals, type Decimal, decimalOf } from "../filter/decimal.ts";
+import { compareDecimals, type Decimal, decimalOf, plainLength } from "../filter/decimal.ts";
 import { type JsonNode } from "../filter/examine.ts";
 import { numberOf } from "../filter/nodes.ts";
 import { asDecimal } from "./fields.ts";
+import { type Memory } from "./memory.ts";
 
 /** Scaled integers are below this, because doubles keep decimals of up to 15 digits distinct and in order. */
 export const MAX_UNITS = 1e15;
@@ -9,6 +10,8 @@ export const MAX_UNITS = 1e15;
 export const POWERS: readonly number[] = Array.from({ length: 10 }, (_, places) => Number(`1e${places}`));
 const MAX_PARTIAL_SUM = Number.MAX_SAFE_INTEGER - MAX_UNITS;
 const AVERAGE_DIGITS = 20;
+/** The memory of a sum, a minimum and a maximum that are not short. */
+const BIG_BYTES = { fixed: 200, perDigit: 3 };
 /** A number of at most 15 digits, which a double holds exactly enough to print it back. */
 const SHORT_NUMBER = /^(?=.{1,15}$)-?(?:0|[1-9]\d*)(?:\.\d+)?$/;
 
@@ -45,9 +48,11 @@ export class Numbers {
   #max = -Infinity;
   #bigMin: Decimal | undefined;
   #bigMax: Decimal | undefined;
+  /** What was added to the aggregation's memory for those four. */
+  #bigBytes = 0;
 
   /** Adds a value as `number()` reads it in a filter. Returns false if it is no number. */
-  add(node: JsonNode): boolean {
+  add(node: JsonNode, memory: Memory): boolean {
     const value = typeof node === "string" && SHORT_NUMBER.test(node) ? Number(node) : node;
     const places = typeof value === "number" ? placesOf(value, this.#places) : -1;
     if (places >= 0) {
@@ -58,6 +63,11 @@ export class Numbers {
     // Both readers limit the exponent.
     const number = typeof value === "string" ? numberOf(value) : asDecimal(value);
     if (number === undefined) return false;
+    const bytes = BIG_BYTES.fixed + BIG_BYTES.perDigit * plainLength(number);
+    if (bytes > this.#bigBytes) {
+      memory.add(bytes - this.#bigBytes);
+      this.#bigBytes = bytes;
+    }
     this.#count += 1;
     const units = BigInt(number.digits);
     this.#addBig(number.isNegative ? -units : units, number.digits.length - number.exponent);
@@ -104,13 +114,15 @@ export class Numbers {
   }
 
   get min(): Decimal | undefined {
-    if (this.#min <= this.#max) this.#widen(asDecimal(this.#min)!);
-    return this.#bigMin;
+    if (this.#min > this.#max) return this.#bigMin;
+    const short = asDecimal(this.#min)!;
+    return this.#bigMin !== undefined && compareDecimals(this.#bigMin, short) < 0 ? this.#bigMin : short;
   }
 
   get max(): Decimal | undefined {
-    if (this.#min <= this.#max) this.#widen(asDecimal(this.#max)!);
-    return this.#bigMax;
+    if (this.#min > this.#max) return this.#bigMax;
+    const short = asDecimal(this.#max)!;
+    return this.#bigMax !== undefined && compareDecimals(this.#bigMax, short) > 0 ? this.#bigMax : short;
   }
 
   #carry(places: number): void {

@@ -2,7 +2,8 @@ import { expect, test, vi } from "vitest";
 
 import { Aggregation } from "#core/aggregate/aggregation.ts";
 import { type AggregateRequest, planAggregation } from "#core/aggregate/query.ts";
-import { describeGroup, sortedGroups, totalsOfAll } from "#core/aggregate/result.ts";
+import { describeGroup } from "#core/aggregate/result.ts";
+import { sortedGroups, totalsOfAll } from "#core/testing/aggregation.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
 import { type AggregateQuery } from "#core/store/search.ts";

@@ -1,0 +1,105 @@
+import { type JsonNode } from "../../filter/examine.ts";
+import { type Batch, type ValueColumn } from "../columns.ts";
+import { GAP } from "../group.ts";
+import { AggregateLimitError, MAX_PAIRS } from "../limits.ts";
+import { type Memory } from "../memory.ts";
+import { ITEMS_PER_STEP, type Steps } from "../steps.ts";
+import { fingerprintOf, fingerprintsOf, NO_VALUE } from "./fingerprint.ts";
+import { Grid } from "./grid.ts";
+import { PairTable } from "./pair-table.ts";
+
+/**
+ * Counts the different values of a field in each group, and in all groups together. It remembers each pair of a group and
+ * a value's fingerprint: in a grid if that has a cell for the pair, and otherwise in a table. If group 0 has ann and bob,
+ * and group 1 has ann, there are three pairs, the counts are 2 and 1, and the total is 2.
+ *
+ * Adding throws AggregateLimitError if there are too many pairs.
+ */
+export class Distinct {
+  /** Whether the values of erased events count, because erasure keeps the field. */
+  readonly readsErased: boolean;
+  readonly #grid: Grid;
+  readonly #table: PairTable;
+  /** By the index of a group. */
+  readonly #counts: number[] = [];
+  #pairs = 0;
+  #total = 0;
+
+  constructor(memory: Memory, readsErased: boolean) {
+    this.readsErased = readsErased;
+    this.#grid = new Grid(memory);
+    this.#table = new PairTable(memory);
+  }
+
+  /** Makes room for the next group. */
+  addGroup(): void {
+    this.#counts.push(0);
+  }
+
+  /** Adds a value, and returns its {@link GAP} bits. */
+  add(group: number, value: JsonNode | undefined): number {
+    return this.#addFingerprint(group, fingerprintOf(value));
+  }
+
+  /** Adds the values of a batch's rows, and marks their gaps. */
+  addColumn({ rows, indexes, gaps }: Batch, column: ValueColumn): void {
+    const { codes, codeBook } = column;
+    const known = codeBook && fingerprintsOf(codeBook);
+    const skipped = this.readsErased ? 0 : GAP.erased;
+    for (let at = 0; at < rows.length; at += 1) {
+      if ((gaps[at]! & skipped) !== 0) continue;
+      const row = rows[at]!;
+      let fingerprint = known === undefined ? NaN : known[codes![row]!]!;
+      if (Number.isNaN(fingerprint)) {
+        fingerprint = fingerprintOf(column.valueAt(row));
+        if (known !== undefined) known[codes![row]!] = fingerprint;
+      }
+      gaps[at]! |= this.#addFingerprint(indexes[at]!, fingerprint);
+    }
+  }
+
+  /** Computes the total, and frees the pairs. Nothing can be added afterwards. */
+  *finish(): Steps {
+    const table = this.#table;
+    const { rows } = this.#grid;
+    if (this.#counts.length === 1) this.#total = this.#pairs;
+    else {
+      // The table is reused for the values that have no row in the grid, without their groups.
+      const { size } = table;
+      table.clear();
+      for (let index = 0; index < size; index += 1) {
+        const fingerprint = table.values[index]!;
+        if (rows.indexOf(0, fingerprint) < 0) table.indexOf(0, fingerprint);
+        if (index % ITEMS_PER_STEP === 0) yield;
+      }
+      this.#total = rows.size + table.size;
+    }
+    table.free();
+    this.#grid.free();
+  }
+
+  /** The count of a group, or without one, of all groups together. Call {@link finish} first. */
+  countOf(group: number | undefined): number {
+    return group === undefined ? this.#total : this.#counts[group]!;
+  }
+
+  #addFingerprint(group: number, fingerprint: number): number {
+    if (fingerprint === NO_VALUE) return GAP.missing;
+    const cell = this.#grid.cellOf(group, fingerprint);
+    // This is 0 or 1 instead of a branch, because the processor cannot predict whether a pair is new.
+    let added: number;
+    if (cell >= 0) {
+      const { cells } = this.#grid;
+      added = 1 - cells[cell]!;
+      cells[cell] = 1;
+    } else {
+      const { size } = this.#table;
+      this.#table.indexOf(group, fingerprint);
+      added = this.#table.size - size;
+    }
+    this.#counts[group]! += added;
+    this.#pairs += added;
+    if (this.#pairs > MAX_PAIRS) throw new AggregateLimitError("pairs");
+    return 0;
+  }
+}

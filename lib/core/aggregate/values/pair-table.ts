@@ -1,0 +1,101 @@
+import { MAX_PAIRS } from "../limits.ts";
+import { free, grown, type Memory } from "../memory.ts";
+
+// A hash table that numbers pairs of a group's index and a double, outside the JavaScript heap. After (0, 2.5), (1, 2.5)
+// and (0, 2.5) again, `groups` is [0, 1] and `values` is [2.5, 2.5], and the three calls have returned 0, 1 and 0.
+
+const FIRST_CAPACITY = 512;
+const GROWTH = 4;
+/** Growing indexes every pair again without a pause. So a table that outgrows this gets its full size at once. */
+const LAST_SMALL_CAPACITY = 131_072;
+/** The room beyond {@link MAX_PAIRS} is for the pairs that wait in a `RoundingCounter`. Untouched pages take no memory. */
+const FULL_CAPACITY = 2_000_000;
+const MAX_SLOTS = 2 ** 21;
+/** A slot's low bits have its pair's index plus one. The others are from the pair's hash, which saves most comparisons. */
+const INDEX_BITS = MAX_SLOTS - 1;
+const PAIR_BYTES = 12;
+
+/** Unknown to producers, so that they cannot choose values that collide. */
+const SEED = (Math.random() * 2 ** 32) | 0;
+const DOUBLE = new Float64Array(1);
+const HALVES = new Int32Array(DOUBLE.buffer);
+
+/** Numbers pairs from 0. A value must be neither NaN nor -0. */
+export class PairTable {
+  size = 0;
+  /** By the index of a pair, like `values`. Both are replaced when the table grows. */
+  groups: Int32Array<ArrayBuffer> = new Int32Array(FIRST_CAPACITY);
+  values: Float64Array<ArrayBuffer> = new Float64Array(FIRST_CAPACITY);
+  /** Searched by linear probing. 0 is a free slot. */
+  #slots = new Int32Array(2 * FIRST_CAPACITY);
+  readonly #memory: Memory;
+  readonly #maxSize: number;
+
+  constructor(memory: Memory, maxSize: number = FULL_CAPACITY) {
+    this.#memory = memory;
+    this.#maxSize = maxSize;
+  }
+
+  /** The index of a pair, which it adds if that is new. Returns -1 if the pair is new and the table is full. */
+  indexOf(group: number, value: number): number {
+    const hash = hashOf(group, value);
+    const slots = this.#slots;
+    const mask = slots.length - 1;
+    for (let at = hash & mask; slots[at] !== 0; at = (at + 1) & mask) {
+      if (((slots[at]! ^ hash) & ~INDEX_BITS) !== 0) continue;
+      const index = (slots[at]! & INDEX_BITS) - 1;
+      if (this.values[index] === value && this.groups[index] === group) return index;
+    }
+    if (this.size === this.#maxSize) return -1;
+    if (this.size === this.values.length) this.#grow();
+    this.groups[this.size] = group;
+    this.values[this.size] = value;
+    this.#fillSlot(hash, this.size);
+    return this.size++;
+  }
+
+  /** Forgets all pairs, but leaves them in the arrays. A caller can read them in order, and add each again in a new form. */
+  clear(): void {
+    this.size = 0;
+    this.#slots.fill(0);
+  }
+
+  /** Frees the memory. The table cannot be used afterwards. */
+  free(): void {
+    free(this.groups, this.values, this.#slots);
+  }
+
+  #fillSlot(hash: number, index: number): void {
+    const slots = this.#slots;
+    const mask = slots.length - 1;
+    let at = hash & mask;
+    while (slots[at] !== 0) at = (at + 1) & mask;
+    slots[at] = (hash & ~INDEX_BITS) | (index + 1);
+  }
+
+  #grow(): void {
+    const { size } = this;
+    const capacity = size < LAST_SMALL_CAPACITY ? GROWTH * size : FULL_CAPACITY;
+    const slots = Math.min(2 * capacity, MAX_SLOTS);
+    const morePairs = Math.min(capacity, MAX_PAIRS) - size;
+    this.#memory.add(morePairs * PAIR_BYTES + (slots - this.#slots.length) * Int32Array.BYTES_PER_ELEMENT);
+    this.groups = grown(this.groups, capacity);
+    this.values = grown(this.values, capacity);
+    free(this.#slots);
+    this.#slots = new Int32Array(slots);
+    for (let index = 0; index < size; index += 1)
+      this.#fillSlot(hashOf(this.groups[index]!, this.values[index]!), index);
+  }
+}
+
+function hashOf(group: number, value: number): number {
+  DOUBLE[0] = value;
+  return mix(mix(HALVES[1]! ^ SEED) + Math.imul(group, 0x9e3779b1) + HALVES[0]!);
+}
+
+/** MurmurHash3's finalizer, which scrambles 32 bits. */
+function mix(bits: number): number {
+  const once = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b);
+  const twice = Math.imul(once ^ (once >>> 13), 0xc2b2ae35);
+  return twice ^ (twice >>> 16);
+}
