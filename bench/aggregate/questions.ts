@@ -71,7 +71,7 @@ export const SCAN: Question = {
 /** Calls AggregateEvents. */
 export async function aggregate(
   client: Client<typeof SearchService>,
-  request: Question["request"],
+  request: Parameters<Client<typeof SearchService>["aggregateEvents"]>[0],
 ): Promise<AggregateResult> {
   let result: AggregateResult | undefined;
   for await (const { message } of client.aggregateEvents(request, { timeoutMs: 0 }))

@@ -9,7 +9,7 @@ const CALLS_PER_ROUND = 9;
 /** The median time of a round of calls. `prepare` runs before each, and is not timed. */
 export async function medianMs(
   client: SearchServer["client"],
-  request: Question["request"],
+  request: Parameters<typeof aggregate>[1],
   prepare?: () => Promise<unknown>,
 ): Promise<number> {
   const took: number[] = [];

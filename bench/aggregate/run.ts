@@ -3,8 +3,10 @@ import { parseArgs } from "node:util";
 import { openSearchStore, regroup } from "../search/store.ts";
 import { choose, positive } from "../support/options.ts";
 import { VERSION_OPTIONS } from "../support/versions.ts";
+import { measureLargest } from "./largest.ts";
 import { measureCold, measureScan, measureSums } from "./queries.ts";
 import { measureReceived, measureViewer } from "./readers.ts";
+import { measureStatistics } from "./statistics.ts";
 import { measureUngrouped } from "./ungrouped.ts";
 import { measureIngest, measureStore } from "./writing.ts";
 
@@ -41,10 +43,12 @@ export async function run(args: readonly string[]): Promise<void> {
     "viewer",
     "received",
     "ungrouped",
+    "statistics",
+    "largest",
     "store",
     "ingest",
   ]);
-  const queries = parts.filter((part) => part !== "store" && part !== "ingest");
+  const queries = parts.filter((part): part is keyof typeof QUERIES => part in QUERIES);
   if (queries.length > 0) {
     await using store = await openSearchStore(events, DAYS);
     if (values.regroup) await regroup(store);
@@ -54,6 +58,13 @@ export async function run(args: readonly string[]): Promise<void> {
       await using db = store.open({});
       await QUERIES[part]({ store, db, rounds, against });
     }
+  }
+  if (parts.includes("statistics") || parts.includes("largest")) {
+    await using store = await openSearchStore(events, DAYS, "requests");
+    if (values.regroup) await regroup(store);
+    await using db = store.open({});
+    if (parts.includes("statistics")) await measureStatistics(store, rounds, values.alone ? undefined : db);
+    if (parts.includes("largest")) await measureLargest(store);
   }
   if (parts.includes("store")) await measureStore(values, events);
   if (parts.includes("ingest")) await measureIngest(rounds, events);

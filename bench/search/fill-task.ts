@@ -4,7 +4,8 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { silentLogger } from "../../test/support/logger.ts";
 import { reply, taskOptions } from "../support/child-task.ts";
-import { CHUNK, createChunk, LOG_PARTITIONS } from "./events.ts";
+import { CHUNK, LOG_PARTITIONS } from "./events.ts";
+import { type EventKind, GENERATORS } from "./generators.ts";
 
 // One of the processes that generate the events for the search benchmark.
 
@@ -16,6 +17,7 @@ export interface FillOptions {
   /** The total number of events. */
   readonly rows: number;
   readonly days: number;
+  readonly kind: EventKind;
   /** This process's index and the number of processes. Chunks are assigned round-robin. */
   readonly index: number;
   readonly of: number;
@@ -26,7 +28,7 @@ export interface FillResult {
   readonly chunks: number;
 }
 
-const { url, applicationName, rows, days, index, of } = await taskOptions<FillOptions>();
+const { url, applicationName, rows, days, kind, index, of } = await taskOptions<FillOptions>();
 reply({});
 await using db = createDatabase({
   url,
@@ -42,7 +44,7 @@ let copied: Promise<void> = Promise.resolve();
 let done = 0;
 for (let chunk = index; chunk < chunks; chunk += of) {
   if (stored.has(chunk)) continue;
-  const encoded = encodeRows(createChunk(chunk, rows, days));
+  const encoded = encodeRows(GENERATORS[kind](chunk, rows, days));
   // The next chunk is encoded while PostgreSQL stores this one.
   await copied;
   copied = transaction(db, async (tx) => void (await tx.pipeline([{ text: COPY_EVENTS, input: encoded }])));

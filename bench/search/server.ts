@@ -26,13 +26,22 @@ const EMPTY_LOG = { WEIR_TOPIC_EVENTS: "bench.events", WEIR_TOPIC_DEAD_LETTERS: 
 /** Starts a server with default limits unless `env` changes them, from this checkout or the one in `root`. */
 export async function startSearchServer(
   store: SearchStore,
-  { env, root }: { readonly env?: Readonly<Record<string, string>>; readonly root?: string } = {},
+  {
+    env,
+    root,
+    program,
+  }: {
+    readonly env?: Readonly<Record<string, string>>;
+    readonly root?: string;
+    readonly program?: "serve";
+  } = {},
 ): Promise<SearchServer> {
   const server = await startServer(
     undefined,
     { WEIR_DATABASE_URL: store.url, WEIR_SEARCH_FACET_EXTENSIONS: "tenant,region", ...EMPTY_LOG, ...env },
     "weir.v1.SearchService",
     root,
+    program,
   );
   const baseUrl = `http://127.0.0.1:${server.port}`;
   const transport = connect(baseUrl, server.token);

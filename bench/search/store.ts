@@ -25,8 +25,9 @@ import { createIndexTerms } from "#event-store/postgres/maintenance/merge-terms.
 import { runClient } from "../support/child-task.ts";
 import { cpuSeconds } from "../support/process-usage.ts";
 import { bytesOf, describeGrowth } from "../support/growth.ts";
-import { createChunk, DAYS, END, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./events.ts";
+import { DAYS, END, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./events.ts";
 import type { FillOptions, FillResult } from "./fill-task.ts";
+import { type EventKind, GENERATORS } from "./generators.ts";
 
 /** A PostgreSQL with the benchmark's events. Disposing of it stops the server and keeps the data. */
 export interface SearchStore extends AsyncDisposable {
@@ -66,8 +67,12 @@ const QUERY_SETTINGS = { shared_buffers: "4GB" };
  *
  * @throws Error if another process is using the data.
  */
-export async function openSearchStore(rows: number, days: number = DAYS): Promise<SearchStore> {
-  const folder = join(cacheFolder(), `bench-search-${rows}-${days}`);
+export async function openSearchStore(
+  rows: number,
+  days: number = DAYS,
+  kind: EventKind = "search",
+): Promise<SearchStore> {
+  const folder = join(cacheFolder(), `bench-${kind}-${rows}-${days}`);
   mkdirSync(join(folder, "log"), { recursive: true });
   const lock = acquireLock(join(folder, "lock"), "");
   if (!("release" in lock))
@@ -86,13 +91,13 @@ export async function openSearchStore(rows: number, days: number = DAYS): Promis
     return { url: postgresUrl(port, location.password, POSTGRES_DATABASE), stop: () => child.stop() };
   };
   const [made, begun] = [join(folder, "made"), join(folder, "begun")];
-  const wanted = fingerprint({ rows, days });
+  const wanted = fingerprint({ rows, days, kind });
   if (!(await isUpToDate(made, wanted, start))) {
     rmSync(made, { force: true });
     // An interrupted fill is resumed.
     if (!hasText(begun, wanted)) rmSync(location.dataDir, { recursive: true, force: true });
     writeFileSync(begun, wanted);
-    await make(location, start, { rows, days });
+    await make(location, start, { rows, days, kind });
     renameSync(begun, made);
   }
   const { url, stop } = await start(QUERY_SETTINGS);
@@ -102,7 +107,7 @@ export async function openSearchStore(rows: number, days: number = DAYS): Promis
   return { url, open: (options) => open(url, options), [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }
 
-type Size = Pick<FillOptions, "rows" | "days">;
+type Size = Pick<FillOptions, "rows" | "days" | "kind">;
 
 interface Running {
   readonly url: string;
@@ -112,9 +117,9 @@ interface Running {
 type Start = (settings: Readonly<Record<string, string>>) => Promise<Running>;
 
 /** A hash of some encoded rows. It changes if the code generates or encodes rows differently. */
-function fingerprint({ rows, days }: Size): string {
+function fingerprint({ rows, days, kind }: Size): string {
   return createHash("sha256")
-    .update(encodeRows(createChunk(0, rows, days)))
+    .update(encodeRows(GENERATORS[kind](0, rows, days)))
     .digest("hex");
 }
 

@@ -60,12 +60,14 @@ export interface BenchServer extends AsyncDisposable {
  *
  * @param broker Without one, the event log is in PostgreSQL.
  * @param root The folder with its source. Default: this checkout.
+ * @param program With "serve", the process also runs the workers.
  */
 export async function startServer(
   broker: BenchBroker | undefined,
   env: Readonly<Record<string, string>> = {},
   service: string = INGEST,
   root: string = join(import.meta.dirname, "../.."),
+  program: "server" | "serve" = "server",
 ): Promise<BenchServer> {
   await using stack = new AsyncDisposableStack();
   const folder = mkdtempSync(join(tmpdir(), "weir-bench-"));
@@ -83,7 +85,7 @@ export async function startServer(
   const server = await startChild({
     name: "server",
     command: process.execPath,
-    args: [...(await versionAt(root)).nodeFlags("server"), ...profiling("server"), "server/main.ts"],
+    args: [...(await versionAt(root)).nodeFlags(program), ...profiling(program), `${program}/main.ts`],
     cwd: root,
     env: {
       ...process.env,

@@ -85,7 +85,9 @@ async function toChunk(
       const { key, filter, sum, avg, min, max, percentiles = {} } = totals;
       const texts = [...key, filter, sum, avg, min, max, ...Object.entries(percentiles).flat()];
       bytes += GROUP_BYTES + Buffer.byteLength(texts.join(""));
-      messages.push(create(AggregateGroupSchema, { ...toTotalsFields(totals), key: key.map(toValue), filter }));
+      messages.push(
+        create(AggregateGroupSchema, { ...toTotalsFields(totals), key: key.map(toValue), filter }),
+      );
     });
   }
   if (isTooLarge()) return undefined;

@@ -103,7 +103,9 @@ export function createAggregateMemory(tenantsOnly: boolean): LeaseMemory {
 }
 
 function tookTooLong(): ConnectError {
-  return noRoom(`This large aggregation took more than ${TENANT_PERMIT_MS / 1_000} s, and another is waiting.`);
+  return noRoom(
+    `This large aggregation took more than ${TENANT_PERMIT_MS / 1_000} s, and another is waiting.`,
+  );
 }
 
 function noRoom(problem: string): ConnectError {

@@ -54,6 +54,8 @@ const QUESTIONS: readonly (readonly [filter: string, request: AggregateRequest])
   ],
   ["time >= now-1d", { groupBy: ["hour", "type"], sum: "data.v[*]", timeZone: "Asia/Kathmandu" }],
   ["data.v > 0 OR NOT data.country = c1", { groupBy: ["subject", "severity", "data.v"], latest: true }],
+  ["", { groupBy: ["30m"], percentileOf: "data.w", distinct: "data.v[*]", orderBy: "p95 desc", limit: 7 }],
+  ["", { groupBy: ["week", "data.country"], percentileOf: "data.v", distinct: "source", orderBy: "key" }],
   ["type = none", { sum: "data.v" }],
 ];
 

@@ -6,7 +6,7 @@ import { type Sketch, stored } from "../testing/event-sketch.ts";
 import { Aggregation } from "./aggregation.ts";
 import { type AggregateRequest, planAggregation } from "./query.ts";
 import { describeGroup } from "./result.ts";
-import { sortedGroups, totalsOfAll } from "../testing/aggregation.ts";
+import { sortedGroups, summaryOf, totalsOfAll } from "../testing/aggregation.ts";
 
 const EVERY_MEASURE = { sum: "data.v", avg: "data.v", min: "data.v", max: "data.v" };
 
@@ -64,6 +64,41 @@ test.each([
     const result = addUp({ ...EVERY_MEASURE, groupBy }, withValues(values));
     expect([result.avg, result.min, result.max]).toEqual([avg, min, max]);
   }
+});
+
+test.each([
+  [["3", '"1"', "2", "-0"], { p0: "0", p50: "1", p100: "3" }, 0, 0],
+  [["0.30000000000000004", "1e300", '"1e-7"'], { p0: "0.0000001", p50: "0.30000000000000004" }, 0, 0],
+  [["9007199254740993", "1"], { p0: "1", p100: "9007199254740992" }, Number.EPSILON, 0],
+  [["1e400", "1e-400", "null", '"x"', "5"], { p0: "5", p100: "5" }, 0, 4],
+])("%j have the percentiles %j, with an error of %d", (values, percentiles, error, notNumbers) => {
+  const aggregation = start({ percentileOf: "data.v", percentiles: [100, 0, 50] });
+  for (const event of withValues(values)) aggregation.addEvent(stored(event));
+  expect(summaryOf(aggregation)).toMatchObject({
+    totals: { percentiles, notNumbers },
+    percentileError: error,
+  });
+});
+
+test("counts different values as text, and null, objects and arrays as missing", () => {
+  const same = [
+    ["7", '"7"', "7.0", "0.7e1"],
+    ['"7.0"'],
+    ["0", "-0", '"0"'],
+    ['"-0"'],
+    ["1e15", '"1000000000000000"'],
+    ["9007199254740993"],
+    ["9007199254740992"],
+    ["0.5", '"0.5"'],
+    ["true", '"true"'],
+    ['""'],
+    ['"{…}"'],
+  ];
+  const result = addUp(
+    { distinct: "data.v", groupBy: ["id"] },
+    withValues([...same.flat(), "null", "{}", "[1]"]),
+  );
+  expect(result).toMatchObject({ distinct: same.length, missing: 3, notNumbers: 0 });
 });
 
 test("reads every element of an array and every field, and counts an event once", () => {
@@ -136,6 +171,16 @@ test.each([
     "2026-11-30T00:00",
     "2026-11-30T00:01",
   ],
+  ["Europe/Berlin", "week", "2026-10-25T22:59:59Z", "2026-10-19", "2026-10-18T22:00", "2026-10-25T23:00"],
+  ["UTC", "week", "1970-01-01T00:00:00Z", "1969-12-29", "1969-12-29T00:00", "1970-01-05T00:00"],
+  [
+    "Asia/Kathmandu",
+    "10m",
+    "2026-11-30T18:14:59Z",
+    "2026-11-30T23:50:00+05:45",
+    "2026-11-30T18:05",
+    "2026-11-30T18:15",
+  ],
   ["", "minute", "2026-11-30T00:00:59Z", "2026-11-30T00:00:00Z", "2026-11-30T00:00", "2026-11-30T00:01"],
 ])("in %j, the %s of %s is %s", (timeZone, unit, time, key, from, end) => {
   const filter = `time >= "${from}:00.000Z" AND time < "${end}:00.000Z"`;
@@ -192,11 +237,27 @@ test("rejects more groups, or longer values, than it can keep", () => {
   for (const groupBy of [["id"], ["type", "source"]]) {
     expect(addUp({ groupBy }, events.slice(1)).groups).toHaveLength(10_000);
     expect(() => addUp({ groupBy }, events)).toThrow("more than 10,000 groups");
+    expect(addUp({ groupBy, limit: 3 }, events)).toMatchObject({ count: 10_001, groups: { length: 3 } });
   }
   const long = events.slice(0, 5).map(({ id }) => ({ id, subject: "s".repeat(950_000) }));
   expect(addUp({ groupBy: ["subject"] }, long).groups.map(({ filter }) => filter)).toEqual([undefined]);
   expect(() => addUp({ groupBy: ["subject", "id"] }, long)).toThrow("exceed 4,000,000 characters");
 });
+
+test(
+  "with a limit, rejects more than 100,000 groups, or groups that need too much memory",
+  { tags: "slow" },
+  () => {
+    const events = Array.from({ length: 100_001 }, (_, at) => ({
+      id: String(at),
+      data: '{"v": 1, "w": 1e400}',
+    }));
+    const request = { groupBy: ["id"], limit: 1, latest: true, sum: "data.v" };
+    expect(addUp(request, events.slice(1)).sum).toBe("100000");
+    expect(() => addUp(request, events)).toThrow("more than 100,000 groups");
+    expect(() => addUp({ ...request, sum: "data.w" }, events)).toThrow("bytes of memory. Ask for fewer");
+  },
+);
 
 test.each([
   [
@@ -209,6 +270,19 @@ test.each([
   [{ groupBy: ["quarter"] }, "or by minute, 5m, 10m, 15m, 30m, hour, day, week or month"],
   [{ groupBy: ["hours"] }, "Did you mean hour?"],
   [{ groupBy: ["partition"] }, "A position in the event log"],
+  [{ percentileOf: "latency" }, 'percentiles of "latency". Write data.latency'],
+  [{ percentiles: [95] }, "Name the field"],
+  ...[[101], [-1], [NaN], [99.9999], [50, 50], [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]].map(
+    (percentiles): [AggregateRequest, string] => [
+      { percentileOf: "data.v", percentiles },
+      "up to 10 different numbers",
+    ],
+  ),
+  [{ distinct: "tags" }, "or a string attribute"],
+  [{ limit: -1 }, "from 1 to 100,000"],
+  [{ limit: 100_001 }, "from 1 to 100,000"],
+  [{ orderBy: "sum desc" }, "requested: key, count."],
+  [{ orderBy: "p90", percentileOf: "data.v", max: "data.v" }, "requested: key, count, max, p50, p95, p99."],
   [{ sum: "" }, 'Cannot sum "".'],
   [{ avg: "subject" }, "Use data.PATH or ext.NAME."],
   [{ groupBy: ["type,source"] }, "Name one field"],
@@ -230,4 +304,5 @@ test.each([
 test("rejects a field that is hidden from the caller", () => {
   expect(planAggregation({ groupBy: ["principal"] }).ok).toBe(true);
   expect(planAggregation({ groupBy: ["principal"] }, TENANT_FIELDS).ok).toBe(false);
+  expect(planAggregation({ distinct: "principal" }, TENANT_FIELDS).ok).toBe(false);
 });

@@ -39,7 +39,9 @@ function* comparisonOf(aggregation: Aggregation, { by, isDescending }: Order): S
   const values: (Decimal | undefined)[] = [];
   for (const { index, numbers } of groups) {
     const value =
-      typeof by === "string" ? numbers[plan.measures.get(by)!]![by] : percentiles!.percentileOf(by.rank, index);
+      typeof by === "string"
+        ? numbers[plan.measures.get(by)!]![by]
+        : percentiles!.percentileOf(by.rank, index);
     if (values.push(value) % DECIMALS_PER_STEP === 0) yield;
   }
   return (a, b) => compareOptional(values[a], values[b], compareDecimals, sign);

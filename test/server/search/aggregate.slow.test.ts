@@ -1,4 +1,4 @@
-import { toJson } from "@bufbuild/protobuf";
+import { toBinary, toJson } from "@bufbuild/protobuf";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
 import pg from "pg";
@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 
 import {
   type AggregateEventsResponse,
+  AggregateEventsResponseSchema,
   type AggregateResult,
   AggregateResultSchema,
 } from "#gen/weir/v1/search_pb.ts";
@@ -139,6 +140,40 @@ test.each([
   );
 });
 
+test.each([
+  ["operator", "1000", 5n, 3],
+  ["narrow", "100", 4n, 3],
+  ["tenant", "10", 3n, 3],
+  ["viewer", "0.2", 2n, 2],
+] as const)("the %s ranks and counts only the values that it sees", async (name, p100, distinct, length) => {
+  const result = await aggregate(callers[name], {
+    filter: "source = shop",
+    groupBy: ["id"],
+    percentileOf: "data.amount",
+    percentiles: [0, 100],
+    distinct: "data.amount",
+    orderBy: "p100 desc",
+    limit: 3,
+  });
+  expect(result).toMatchObject({
+    percentiles: { p0: "0.1", p100 },
+    distinct,
+    groupCount: Number(distinct),
+    complete: true,
+    groups: { length, 0: { percentiles: { p0: p100, p100 }, distinct: 1n } },
+  });
+});
+
+test("rounded percentiles make a result incomplete", async () => {
+  await site.publish(order("digits", "d", { amount: "9007199254740993" }, { user: "dan" }));
+  expect(
+    await aggregate(site.acme, { filter: "source = digits", percentileOf: "data.amount" }),
+  ).toMatchObject({
+    percentileError: Number.EPSILON,
+    complete: false,
+  });
+});
+
 test("a page on another origin can call it with a viewer token", async () => {
   const url = `${site.weir.baseUrl}/weir.v1.SearchService/AggregateEvents`;
   const preflight = await fetch(url, {
@@ -205,6 +240,33 @@ describe("limits", () => {
       reason,
     });
     expect((await aggregate(callers.viewer, request)).count).toBe(2n);
+  });
+
+  test("with a limit, a large result comes in order, in messages that every gRPC client accepts", async () => {
+    const request = { filter: "source = large", groupBy: ["id"], latest: true, orderBy: "key", limit: 19 };
+    const messages = await Array.fromAsync(site.acme.search.aggregateEvents(request));
+    const groups = messages.flatMap(({ message }) =>
+      message.case === "chunk" || message.case === "result" ? message.value.groups : [],
+    );
+    const ids = Array.from({ length: 20 }, (_, n) => `l${n}`).toSorted();
+    expect(groups.map(({ latest }) => latest!.cloudEvent!.id)).toEqual(ids.slice(0, 19));
+    expect(messages.at(-1)!.message.value).toMatchObject({ count: 20n, groupCount: 20, complete: true });
+    for (const message of messages)
+      expect(toBinary(AggregateEventsResponseSchema, message).length).toBeLessThan(4 * 1024 * 1024);
+  });
+
+  test("a tenant gets no more chunks once their type is private", async () => {
+    onTestFinished(() => site.setPublic("order", true));
+    const request = { filter: "source = large", groupBy: ["id"], latest: true, limit: 20 };
+    // The result is larger than the connection's buffers, so the server waits for this reader.
+    async function readSlowly(): Promise<void> {
+      for await (const { message } of site.acme.search.aggregateEvents(request))
+        if (message.case === "chunk") await site.setPublic("order", false);
+    }
+    expect(await rejectionOf(readSlowly())).toMatchObject({
+      code: Code.Unavailable,
+      reason: "PUBLIC_TYPES_CHANGED",
+    });
   });
 
   test("a call beyond the server's limit is rejected, and a cancelled call frees its place", async () => {
@@ -276,6 +338,9 @@ describe("after an erasure", () => {
     ["tenant", "data.country = DE id = kept", {}, { possiblyErased: 0n, complete: true }],
     ["tenant", "", { groupBy: ["type", "day"] }, { erased: 1n, complete: true }],
     ["tenant", "", { groupBy: ["subject"] }, { erased: 1n, complete: false }],
+    ["tenant", "", { distinct: "id" }, { distinct: 2n, complete: true }],
+    ["tenant", "", { distinct: "data.country" }, { distinct: 1n, missing: 0n, complete: false }],
+    ["tenant", "", { percentileOf: "data.amount" }, { percentiles: { p99: "1" }, complete: false }],
     ["tenant", "", { min: "data.amount" }, { min: "1", missing: 0n, complete: false }],
     [
       "tenant",

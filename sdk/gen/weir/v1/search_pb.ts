@@ -695,7 +695,7 @@ export const AggregateEventsResponseSchema: GenMessage<AggregateEventsResponse> 
  */
 export type AggregateChunk = Message<"weir.v1.AggregateChunk"> & {
   /**
-   * About 1 MiB of groups.
+   * Up to 256 groups. They take at most 1 MiB, unless there is only one.
    *
    * @generated from field: repeated weir.v1.AggregateGroup groups = 1;
    */
@@ -873,7 +873,7 @@ export type AggregateResult = Message<"weir.v1.AggregateResult"> & {
   distinct?: bigint | undefined;
 
   /**
-   * 0 if all percentiles are exact. Otherwise the bound of their relative error, such as 0.00006. They are rounded if
+   * 0 if all percentiles are exact. Otherwise the bound of their relative error, such as 0.00006. They may be rounded if
    * the groups have more than 1,500,000 different numbers together, or if a number has more digits than a double holds.
    *
    * @generated from field: double percentile_error = 17;
@@ -2125,11 +2125,13 @@ export const SearchService: GenService<{
    *   (INVALID_AGGREGATION).
    * - FAILED_PRECONDITION if the events form more than 10,000 groups, or 100,000 with a `limit` (TOO_MANY_GROUPS), the
    *   groups' keys have more than 4,000,000 characters together (GROUP_KEYS_TOO_LONG), the groups have too many
-   *   different values (TOO_MANY_VALUES), or the result exceeds 16 MiB, or 256 MiB with a `limit` (RESULT_TOO_LARGE).
+   *   different values (TOO_MANY_VALUES), or the result is too large (RESULT_TOO_LARGE). It may have 16 MiB, or
+   *   256 MiB with a `limit`, and computing it may take 96 MiB of memory.
    * - DEADLINE_EXCEEDED after WEIR_MAX_STREAM_DURATION or when the access token expires, and with QUERY_TIMEOUT if a
    *   viewer token's call takes more than 10 s.
    * - UNAVAILABLE, with RetryInfo, if too many aggregations and exports are running (STREAM_CAPACITY), the store is
-   *   unavailable (DATABASE_UNAVAILABLE) or the server stops (SHUTTING_DOWN).
+   *   unavailable (DATABASE_UNAVAILABLE), the server stops (SHUTTING_DOWN), or the public event types change while a
+   *   tenant receives chunks (PUBLIC_TYPES_CHANGED). A server runs only one large aggregation at a time.
    *
    * @generated from rpc weir.v1.SearchService.AggregateEvents
    */

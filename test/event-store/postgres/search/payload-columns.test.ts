@@ -1,9 +1,10 @@
 import { expect, test, vi } from "vitest";
 
 import { Aggregation } from "#core/aggregate/aggregation.ts";
+import { TIME_UNITS } from "#core/aggregate/names.ts";
 import { type AggregateRequest, planAggregation } from "#core/aggregate/query.ts";
-import { describeGroup } from "#core/aggregate/result.ts";
-import { sortedGroups, totalsOfAll } from "#core/testing/aggregation.ts";
+import { describeGroup, type Totals } from "#core/aggregate/result.ts";
+import { sortedGroups, summaryOf, totalsOfAll } from "#core/testing/aggregation.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
 import { type AggregateQuery } from "#core/store/search.ts";
@@ -20,9 +21,7 @@ import { backfillPayloads } from "#event-store/postgres/search/row-groups/payloa
 import { findInGroups } from "#event-store/postgres/search/row-groups/search.ts";
 import { countMatches } from "#event-store/postgres/search/row-groups/tally.ts";
 import { exportEvents } from "#event-store/postgres/search/search.ts";
-import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { compileFilter } from "#postgres/filter/compile.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { erase } from "../../../support/event-store/fixture.ts";
@@ -32,6 +31,7 @@ import { type EventSketch, openDatabase } from "../../../support/postgres/fixtur
 import { recordStatements } from "../../../support/recorded-statements.ts";
 import { createRandom } from "../../../support/random.ts";
 import { claim, fill, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
+import { aggregateInSql, type SqlRequest, type SqlTotals } from "./plain-sql.ts";
 
 const DAY_MS = 86_400_000;
 const NOW = Math.floor(Date.now() / DAY_MS) * DAY_MS;
@@ -101,24 +101,40 @@ async function compare(db: Database, query: AggregateQuery) {
   for await (const { events } of exportEvents(db, { ...query, order: "time", after: undefined }))
     for (const event of events) expected.addEvent(event);
   expect(resultOf(aggregation)).toEqual(resultOf(expected));
+  expect(totalsOfAll(aggregation)).toEqual(totalsOfAll(expected));
   return { aggregation, scanned };
 }
 
 const scannedFor = async (db: Database, ...question: Parameters<typeof queryOf>): Promise<number> =>
   (await compare(db, queryOf(...question))).scanned;
 
-/** The count, and the sum and extremes of a top-level member, by type, as PostgreSQL computes them. */
-async function bySql(db: Database, { filter }: AggregateQuery, member: string): Promise<unknown[]> {
-  const parameters = createParameters();
-  const { rows } = await db.pool.query(
-    parameters.statement(`
-      select type, count(*)::int as count, trim_scale(coalesce(sum(n), 0))::text as sum, trim_scale(min(n))::text as min, trim_scale(max(n))::text as max
-      from events.event,
-        lateral (select case when data_form in ('j', 'J') then convert_from(coalesce(readable_data, data), 'UTF8')::jsonb -> ${parameters.bind(member, "text")} end as value) as parsed,
-        lateral (select case jsonb_typeof(value) when 'number' then value::numeric when 'string' then events.number_of(value #>> '{}') end as n) as number
-      where ${filter ? compileFilter(filter, { parameters, now: NOW }) : "true"} group by type order by type`),
+/** Expects columns, a scan and plain SQL to give the same groups in the same order. Returns `percentileError`. */
+async function compareWithSql(db: Database, text: string, question: SqlRequest): Promise<number> {
+  const field = question.percentileOf;
+  const request = { ...question, sum: field, avg: field, min: field, max: field };
+  const query = queryOf(text, request);
+  const { aggregation } = await compare(db, query);
+  const { totals, percentileError } = summaryOf(aggregation);
+  // Only numbers with more digits than a double holds are rounded here.
+  const rounded = (each: SqlTotals) =>
+    percentileError === 0 ? each : { ...each, percentiles: each.percentiles.map(Number) };
+  const asInSql = (key: SqlTotals["key"], { count, sum, min, max, percentiles, distinct }: Totals) =>
+    rounded({
+      key,
+      count,
+      sum: sum!,
+      min: min ?? null,
+      max: max ?? null,
+      percentiles: Object.values(percentiles!),
+      distinct: distinct!,
+    });
+  const expected = await aggregateInSql(db, query, request);
+  expect(resultOf(aggregation).map((group) => asInSql(group.key, group))).toEqual(
+    expected.groups.map(rounded),
   );
-  return rows;
+  expect(asInSql([], totals)).toEqual(rounded(expected.totals));
+  expect(aggregation.groups).toHaveLength(expected.groupCount);
+  return percentileError;
 }
 
 const VALUES =
@@ -201,6 +217,8 @@ const QUESTIONS: readonly Parameters<typeof queryOf>[] = [
     { groupBy: ["data.a", "ext.n"], sum: "data.__proto__.v", min: 'data."a.b"' },
   ],
   ["", { groupBy: ["data.k", "day"], sum: "data.rare", max: "data.none", latest: true }, ACME],
+  ["", { groupBy: ["15m"], percentileOf: "ext.n", distinct: "ext.tenant", orderBy: "p95", limit: 9 }],
+  ["", { groupBy: ["week"], percentileOf: "data.a.b", distinct: "data.a.b", latest: true }, ACME],
   ["", { groupBy: ["data.cents"], sum: "data.odd", max: "data.odd" }],
   ["", { groupBy: ["source"], sum: "data.wide" }, { within: ACME, only: filterOf("NOT data.k = c2")! }],
   ["", { groupBy: ["data.k"], sum: "data.cents" }, limitedToViewer(["pa*"], filterOf("NOT subject = s1")!)],
@@ -208,21 +226,37 @@ const QUESTIONS: readonly Parameters<typeof queryOf>[] = [
   ["receive_time >= now-2d receive_time <= now-1d time < now-20h", { sum: "data.v" }, ACME],
   [`NOT receive_time > "${BOUND}" OR data.k = c1`, { groupBy: ["subject"], sum: "data.tiny" }],
 ];
-const SQL_QUESTIONS = [
-  ["", "v"],
-  ["data.v = null OR data.tiny < 1 OR data.k = c*", "wide"],
-  ["NOT data.v > 1", "tiny"],
-] as const;
+const RANKS = [50, 0, 100, 25, 99.9, 12.5];
+const SQL_QUESTIONS: readonly (readonly [filter: string, request: Omit<SqlRequest, "percentiles">])[] = [
+  ["", { groupBy: ["type"], percentileOf: "data.v", distinct: "data.v", orderBy: "key" }],
+  [
+    "data.v = null OR data.tiny < 1 OR data.k = c*",
+    { groupBy: ["type"], percentileOf: "data.wide", distinct: "data.wide", orderBy: "min desc" },
+  ],
+  [
+    "NOT data.v > 1",
+    { groupBy: ["data.v"], percentileOf: "data.tiny", distinct: "subject", orderBy: "p25 desc", limit: 20 },
+  ],
+  ["", { groupBy: ["data.v", "subject"], percentileOf: "data.same", distinct: "type", orderBy: "key desc" }],
+  // Most of these groups tie, and many have no number.
+  ["", { groupBy: ["data.odd"], percentileOf: "data.same", distinct: "data.k", orderBy: "avg" }],
+  [
+    "",
+    {
+      groupBy: ["data.k", "data.v"],
+      percentileOf: "data.cents",
+      distinct: "data.cents",
+      orderBy: "distinct desc",
+      limit: 33,
+    },
+  ],
+];
 
 async function expectAgreement(db: Database): Promise<void> {
   for (const question of QUESTIONS) await compare(db, queryOf(...question));
-  for (const [text, member] of SQL_QUESTIONS) {
-    const field = `data.${member}`;
-    const query = queryOf(text, { groupBy: ["type"], sum: field, min: field, max: field });
-    const groups = resultOf((await compare(db, query)).aggregation)
-      .map(({ key: [type], count, sum, min = null, max = null }) => ({ type: type!, count, sum, min, max }))
-      .toSorted((a, b) => a.type.localeCompare(b.type));
-    expect(groups).toEqual(await bySql(db, query, member));
+  for (const [text, request] of SQL_QUESTIONS) {
+    const error = await compareWithSql(db, text, { ...request, percentiles: RANKS });
+    expect(error).toBe(request.percentileOf === "data.v" ? Number.EPSILON : 0);
   }
 }
 
@@ -264,6 +298,44 @@ test("columns, scans and plain SQL agree on awkward payloads, through late event
     count: 600,
     erased: erased.length,
   });
+});
+
+const CLOCK_CHANGES = [
+  ["Europe/Berlin", "2025-03-30T01:00:00Z", "2025-10-26T01:00:00Z"],
+  // The clock moves by half an hour.
+  ["Australia/Lord_Howe", "2025-04-05T15:00:00Z", "2025-10-04T15:30:00Z"],
+  // It moves at midnight, so one day starts at 01:00.
+  ["America/Santiago", "2025-04-06T03:00:00Z", "2025-09-07T04:00:00Z"],
+  // The offset is 45 minutes off the hour. This clock never moves, but a week starts in one year and ends in the next.
+  ["Asia/Kathmandu", "2024-12-29T18:15:00Z", "2024-12-31T18:15:00Z"],
+] as const;
+const ORDERS = ["key", "key desc", "count desc", "p50", "distinct", "sum desc", "max"];
+
+test("columns, scans and plain SQL agree on every period around changes of the clock", async () => {
+  const { db } = await openRollupDatabase();
+  const random = createRandom(6);
+  const changes = CLOCK_CHANGES.flatMap(([, ...times]) => times.map(Date.parse));
+  const payloadOf = awkwardEvents(7);
+  const nearChange = (index: number) => {
+    // Events fall on the starts of periods and just before them, within hours of a change or within days.
+    const steps = (random.below(41) - 20) * random.pick([1, 1, 24]);
+    const time = random.pick(changes) + steps * 300_000 - random.below(2);
+    return { ...payloadOf(index), time: new Date(time).toISOString(), acceptTime: time };
+  };
+  await append(db, 400, nearChange);
+  await groupAll(db);
+  await append(db, 20, nearChange);
+  for (const [timeZone] of CLOCK_CHANGES)
+    for (const unit of TIME_UNITS)
+      await compareWithSql(db, "", {
+        groupBy: random.pick([[unit], [unit, "type"], ["data.k", unit]]),
+        timeZone,
+        percentileOf: "data.cents",
+        percentiles: RANKS,
+        distinct: "data.v",
+        orderBy: random.pick(ORDERS),
+        ...(random.chance(0.3) && { limit: 1 + random.below(50) }),
+      });
 });
 
 const SUM = { groupBy: ["data.k"], sum: "data.v", latest: true };

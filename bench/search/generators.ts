@@ -1,0 +1,11 @@
+import { createRequestChunk } from "../aggregate/request-events.ts";
+import { createChunk } from "./events.ts";
+
+/** The kinds of events that a store can be filled with. */
+export type EventKind = "search" | "requests";
+
+/** The function that creates each kind's chunks. */
+export const GENERATORS: Readonly<Record<EventKind, typeof createRequestChunk>> = {
+  search: createChunk,
+  requests: createRequestChunk,
+};
