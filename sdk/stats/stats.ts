@@ -89,6 +89,8 @@ async function aggregate(
   let [searchedTo, result] = [new Date(), undefined as AggregateResult | undefined];
   try {
     for await (const { message } of search.aggregateEvents(request, { signal: call.signal, timeoutMs: 0 })) {
+      // Only a request with a limit gets chunks.
+      if (message.case === "chunk") continue;
       if (message.case === "result") result = message.value;
       else if (message.value?.searchedTo) searchedTo = timestampDate(message.value.searchedTo);
       if (message.value) onProgress?.({ count: Number(message.value.count), searchedTo });

@@ -1,5 +1,6 @@
 import { setImmediate } from "node:timers/promises";
-import { create, toBinary } from "@bufbuild/protobuf";
+import { create, toBinary, type UnknownField } from "@bufbuild/protobuf";
+import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { NullValue, type Value, ValueSchema } from "@bufbuild/protobuf/wkt";
 import { type Aggregation } from "#core/aggregate/aggregation.ts";
 import { type Group } from "#core/aggregate/group.ts";
@@ -9,7 +10,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
 import { type Cursor, cursorOf } from "#core/store/search.ts";
 import { EventSchema } from "#gen/weir/v1/event_pb.ts";
-import { type AggregateGroup, AggregateGroupSchema } from "#gen/weir/v1/search_pb.ts";
+import { type AggregateGroup, AggregateGroupSchema, AggregateResultSchema } from "#gen/weir/v1/search_pb.ts";
 import { forEachInTurns } from "#runtime/in-turns.ts";
 import { shownTo, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { type Viewer } from "../tenants/viewer.ts";
@@ -112,6 +113,15 @@ async function toChunk(
     if (isTooLarge()) return undefined;
   }
   return { groups: messages, bytes };
+}
+
+/**
+ * Encodes a group as an element of a result's `groups`. Encoding 10,000 groups at once would block the thread, whereas
+ * Protobuf only copies the unknown fields of a message. JSON leaves them out.
+ */
+export function toEncodedField(group: AggregateGroup): UnknownField {
+  const data = new BinaryWriter().bytes(toBinary(AggregateGroupSchema, group)).finish();
+  return { no: AggregateResultSchema.field.groups.number, wireType: WireType.LengthDelimited, data };
 }
 
 /** The fields that a group's message and the result have in common. */

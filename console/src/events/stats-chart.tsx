@@ -5,8 +5,19 @@ import { type Stats, type StatsGroup, type StatsQuery } from "#sdk/index.ts";
 import { Chart, type ChartData, Legend } from "../ui/chart.tsx";
 import { Segmented } from "../ui/forms/fields.tsx";
 
+const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
-const INTERVAL_MS = { minute: 60_000, hour: 3_600_000, day: DAY_MS, month: 30 * DAY_MS };
+const INTERVAL_MS: Readonly<Record<TimeUnit, number>> = {
+  minute: MINUTE_MS,
+  "5m": 5 * MINUTE_MS,
+  "10m": 10 * MINUTE_MS,
+  "15m": 15 * MINUTE_MS,
+  "30m": 30 * MINUTE_MS,
+  hour: 60 * MINUTE_MS,
+  day: DAY_MS,
+  week: 7 * DAY_MS,
+  month: 30 * DAY_MS,
+};
 /** The number of tokens from --chart-type-0 on. */
 const MAX_SERIES = 6;
 const TITLES = { count: "Events", ...MEASURE_TITLES };
@@ -51,7 +62,7 @@ function toChart(
   const intervalMs = INTERVAL_MS[unit];
   const timeOf = ({ key }: StatsGroup): number => {
     const period = key[by.indexOf(unit)]!;
-    if (unit === "minute" || unit === "hour") return Date.parse(period);
+    if (INTERVAL_MS[unit] < DAY_MS) return Date.parse(period);
     // Without an offset, a time is read in the browser's zone, which is the only other zone that the console offers.
     return Date.parse(`${period}${unit === "month" ? "-01" : ""}T00:00${timeZone === "UTC" ? "Z" : ""}`);
   };

@@ -248,14 +248,15 @@ test(
   "with a limit, rejects more than 100,000 groups, or groups that need too much memory",
   { tags: "slow" },
   () => {
-    const events = Array.from({ length: 100_001 }, (_, at) => ({
-      id: String(at),
-      data: '{"v": 1, "w": 1e400}',
-    }));
-    const request = { groupBy: ["id"], limit: 1, latest: true, sum: "data.v" };
-    expect(addUp(request, events.slice(1)).sum).toBe("100000");
-    expect(() => addUp(request, events)).toThrow("more than 100,000 groups");
-    expect(() => addUp({ ...request, sum: "data.w" }, events)).toThrow("bytes of memory. Ask for fewer");
+    const aggregation = start({ groupBy: ["id"], limit: 1, latest: true, sum: "data.v" });
+    const events = Array.from({ length: 100_001 }, (_, at) => ({ id: String(at), data: '{"v": 1}' }));
+    for (const event of events.slice(1)) aggregation.addEvent(stored(event));
+    expect(() => aggregation.addEvent(stored(events[0]!))).toThrow("more than 100,000 groups");
+    const huge = events
+      .slice(0, 20_000)
+      .map(({ id }) => ({ id, data: '{"a": 1e400, "b": 1e400, "c": 1e400, "d": 1e400}' }));
+    const request = { groupBy: ["id"], limit: 1, sum: "data.a", avg: "data.b", min: "data.c", max: "data.d" };
+    expect(() => addUp(request, huge)).toThrow("bytes of memory. Ask for fewer");
   },
 );
 

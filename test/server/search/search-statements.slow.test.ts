@@ -11,6 +11,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { createErrorMapper } from "../../../server/rpc/error-mapper.ts";
+import { createAggregateMemory } from "../../../server/search/aggregate-memory.ts";
 import { createExportAdmission } from "../../../server/search/export-admission.ts";
 import { createSearchService } from "../../../server/search/service.ts";
 import { OPERATOR } from "../../../server/tenants/viewer.ts";
@@ -92,6 +93,7 @@ async function serve(
             store: createEventStore(database),
             mayHaveLost: () => Promise.resolve(false),
             mayHaveErased: () => Promise.resolve(false),
+            leaseMemory: createAggregateMemory(false),
             keptSince: () => Promise.resolve(undefined),
             waitForStoring: () => Promise.resolve(true),
             exportStore: createEventStore(database),

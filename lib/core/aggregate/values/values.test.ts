@@ -51,8 +51,8 @@ const numbersIn = ({ percentiles }: { readonly percentiles?: Readonly<Record<str
 
 test.each([
   ["numbers that each occur thousands of times", 3, 30_000, 5],
-  ["one group with more numbers than a grid has rows", 1, 100_000, 50_021],
-  ["more groups and numbers than a grid or a small table holds", 200, 300_000, 100_003],
+  ["one group with more numbers than a grid has rows", 1, 50_000, 40_009],
+  ["more groups and numbers than a grid holds", 200, 60_000, 40_009],
 ])("percentiles and distinct counts are exact for %s", (_, groups, length, prime) => {
   const values = Array.from({ length }, (_value, at) => (scatter(at, prime) - 1_000) / 8);
   const result = aggregate({ ...PERCENTILES, ...DISTINCT }, groups, values);

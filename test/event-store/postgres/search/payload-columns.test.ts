@@ -311,32 +311,38 @@ const CLOCK_CHANGES = [
 ] as const;
 const ORDERS = ["key", "key desc", "count desc", "p50", "distinct", "sum desc", "max"];
 
-test("columns, scans and plain SQL agree on every period around changes of the clock", async () => {
-  const { db } = await openRollupDatabase();
-  const random = createRandom(6);
-  const changes = CLOCK_CHANGES.flatMap(([, ...times]) => times.map(Date.parse));
-  const payloadOf = awkwardEvents(7);
-  const nearChange = (index: number) => {
-    // Events fall on the starts of periods and just before them, within hours of a change or within days.
-    const steps = (random.below(41) - 20) * random.pick([1, 1, 24]);
-    const time = random.pick(changes) + steps * 300_000 - random.below(2);
-    return { ...payloadOf(index), time: new Date(time).toISOString(), acceptTime: time };
-  };
-  await append(db, 400, nearChange);
-  await groupAll(db);
-  await append(db, 20, nearChange);
-  for (const [timeZone] of CLOCK_CHANGES)
-    for (const unit of TIME_UNITS)
-      await compareWithSql(db, "", {
-        groupBy: random.pick([[unit], [unit, "type"], ["data.k", unit]]),
-        timeZone,
-        percentileOf: "data.cents",
-        percentiles: RANKS,
-        distinct: "data.v",
-        orderBy: random.pick(ORDERS),
-        ...(random.chance(0.3) && { limit: 1 + random.below(50) }),
-      });
-});
+test(
+  "columns, scans and plain SQL agree on every period around changes of the clock",
+  { tags: "slow" },
+  async () => {
+    const { db } = await openRollupDatabase();
+    const random = createRandom(6);
+    const changes = CLOCK_CHANGES.flatMap(([, ...times]) => times.map(Date.parse));
+    const payloadOf = awkwardEvents(7);
+    const nearChange = (index: number) => {
+      // Events fall on the starts of periods and just before them, within hours of a change or within days.
+      const steps = (random.below(41) - 20) * random.pick([1, 1, 24]);
+      const time = random.pick(changes) + steps * 300_000 - random.below(2);
+      return { ...payloadOf(index), time: new Date(time).toISOString(), acceptTime: time };
+    };
+    await append(db, 400, nearChange);
+    await groupAll(db);
+    await append(db, 20, nearChange);
+    for (const [timeZone] of CLOCK_CHANGES)
+      for (const unit of TIME_UNITS) {
+        const error = await compareWithSql(db, "", {
+          groupBy: random.pick([[unit], [unit, "type"], ["data.k", unit]]),
+          timeZone,
+          percentileOf: "data.cents",
+          percentiles: RANKS,
+          distinct: "data.v",
+          orderBy: random.pick(ORDERS),
+          ...(random.chance(0.3) && { limit: 1 + random.below(50) }),
+        });
+        expect(error).toBe(0);
+      }
+  },
+);
 
 const SUM = { groupBy: ["data.k"], sum: "data.v", latest: true };
 const plain = (index: number) => json({ k: `c${index % 3}`, v: index / 4 });
