@@ -269,6 +269,31 @@ describe("limits", () => {
     });
   });
 
+  test("large calls run one after another, and one that waits too long is told what to do", async () => {
+    // Eleven large events exceed a tenant's share of the memory, and the connection's buffers.
+    const request = { filter: "source = large id = l1*", groupBy: ["id"], latest: true };
+    const results = await Promise.all([1, 2, 3].map(() => aggregate(site.acme, request)));
+    expect(results.map(({ count, groups }) => [count, groups.length])).toEqual(
+      [1, 2, 3].map(() => [11n, 11]),
+    );
+
+    const json = JSON.stringify(request);
+    const unread = await fetch(`${site.weir.baseUrl}/weir.v1.SearchService/AggregateEvents`, {
+      method: "POST",
+      headers: { authorization: `Bearer ${site.acme.token}`, "content-type": "application/connect+json" },
+      body: `\0\0\0\0${String.fromCharCode(json.length)}${json}`,
+    });
+    const reader = unread.body!.getReader();
+    let received = "";
+    while (!received.includes('"result"')) received += Buffer.from((await reader.read()).value!).toString();
+    expect(await rejectionOf(aggregate(site.acme, request))).toMatchObject({
+      reason: "STREAM_CAPACITY",
+      message: expect.stringContaining("use fewer groups, or narrow the filter") as string,
+    });
+    await reader.cancel();
+    expect((await aggregate(site.acme, request)).count).toBe(11n);
+  });
+
   test("a call beyond the server's limit is rejected, and a cancelled call frees its place", async () => {
     const unlock = await lockEvents();
     const stop = new AbortController();
