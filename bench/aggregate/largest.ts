@@ -13,6 +13,8 @@ import { REQUEST_TYPE, TENANTS } from "./request-events.ts";
 type Request = Parameters<typeof aggregate>[1];
 
 const MAX_MEBIBYTES = 512;
+/** Node.js chooses this heap by itself in a container of that size. */
+const HEAP_OPTION = "--max-old-space-size=256";
 const MAX_BLOCKED_MS = 20;
 /** The defaults of WEIR_SEARCH_EXPORTS and of a tenant's `searches`. */
 const CALLS = { operator: 4, tenant: 3 };
@@ -47,7 +49,10 @@ const FILLING: readonly Request[] = [
 
 /** Prints each call's time and its longest block of the event loop, and then the peak memory. */
 export async function measureLargest(store: SearchStore): Promise<void> {
-  await using server = await startSearchServer(store, { program: "serve" });
+  await using server = await startSearchServer(store, {
+    program: "serve",
+    env: { NODE_OPTIONS: process.env["NODE_OPTIONS"] ?? HEAP_OPTION },
+  });
   const operator = createClients(server.baseUrl, server.token);
   const tenants = await createTenants(server, operator);
   for (const request of FILLING) await aggregate(server.client, request);
