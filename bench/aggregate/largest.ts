@@ -27,7 +27,12 @@ const LARGEST: Readonly<Record<string, Request>> = {
     orderBy: "p95 desc",
     limit: 10,
   },
-  "the latest events and sums of 100,000 devices": { ...BY_DEVICE, sum: "data.bytesOut", latest: true },
+  "the latest events, sums and percentiles of 100,000 devices": {
+    ...BY_DEVICE,
+    sum: "data.bytesOut",
+    percentileOf: "data.ms",
+    latest: true,
+  },
   "percentiles and a distinct count of a million different values": {
     groupBy: ["data.route"],
     percentileOf: "data.seconds",
@@ -56,20 +61,20 @@ export async function measureLargest(store: SearchStore): Promise<void> {
   const operator = createClients(server.baseUrl, server.token);
   const tenants = await createTenants(server, operator);
   for (const request of FILLING) await aggregate(server.client, request);
-  const notes = [`${Math.round(peakMebibytes(server.pid))} MiB after filling the cache`];
+  say(`${Math.round(peakMebibytes(server.pid))} MiB after filling the cache\n`);
 
   for (const [what, request] of Object.entries(LARGEST)) {
     await takeLongestBlock(server);
     const began = performance.now();
-    await aggregate(server.client, request);
+    const outcome = await outcomeOf(operator, request);
     const ms = performance.now() - began;
     const blocked = await takeLongestBlock(server);
     printRow({
       what,
-      measured: `${Math.round(ms)} ms`,
+      measured: `${outcome} in ${Math.round(ms)} ms`,
       ratio: `the event loop's longest delay was ${Math.round(blocked)} ms`,
       target: `about ${MAX_BLOCKED_MS} ms`,
-      isMet: blocked <= 1.5 * MAX_BLOCKED_MS,
+      isMet: outcome === "answered" && blocked <= 1.5 * MAX_BLOCKED_MS,
       notes: [`peak memory so far: ${Math.round(peakMebibytes(server.pid))} MiB`],
     });
   }
@@ -82,7 +87,7 @@ export async function measureLargest(store: SearchStore): Promise<void> {
     for (const [what, request] of Object.entries(LARGEST)) {
       const outcomes = await Promise.all(callers.map((caller) => outcomeOf(caller, request)));
       const counts = [...Map.groupBy(outcomes, String)].map(([outcome, all]) => `${all.length} ${outcome}`);
-      notes.push(
+      say(
         `${Math.round(peakMebibytes(server.pid))} MiB after ${who} asked for ${what}: ${counts.join(", ")}`,
       );
     }
@@ -93,8 +98,11 @@ export async function measureLargest(store: SearchStore): Promise<void> {
     ratio: `${(peak / MAX_MEBIBYTES).toFixed(2)} of the target`,
     target: `≤ ${MAX_MEBIBYTES} MiB`,
     isMet: peak <= MAX_MEBIBYTES,
-    notes,
   });
+}
+
+function say(line: string): void {
+  process.stdout.write(`${line}\n`);
 }
 
 async function createTenants({ baseUrl }: SearchServer, operator: Clients): Promise<Clients[]> {
@@ -108,15 +116,13 @@ async function createTenants({ baseUrl }: SearchServer, operator: Clients): Prom
   return tenants;
 }
 
-/** "answered", or the reason of a refusal. */
+/** "answered", or the reason of a failure. */
 async function outcomeOf({ search }: Clients, request: Request): Promise<string> {
   try {
     await aggregate(search, request);
     return "answered";
   } catch (error) {
-    const reason = weirErrorOf(error)?.reason;
-    if (reason === undefined) throw error;
-    return reason;
+    return weirErrorOf(error)?.reason ?? String(error);
   }
 }
 

@@ -253,7 +253,7 @@ test(
     for (const event of events.slice(1)) aggregation.addEvent(stored(event));
     expect(() => aggregation.addEvent(stored(events[0]!))).toThrow("more than 100,000 groups");
     const huge = events
-      .slice(0, 20_000)
+      .slice(0, 25_000)
       .map(({ id }) => ({ id, data: '{"a": 1e400, "b": 1e400, "c": 1e400, "d": 1e400}' }));
     const request = { groupBy: ["id"], limit: 1, sum: "data.a", avg: "data.b", min: "data.c", max: "data.d" };
     expect(() => addUp(request, huge)).toThrow("bytes of memory. Ask for fewer");

@@ -1,4 +1,4 @@
-import { compareDecimals, type Decimal } from "../filter/decimal.ts";
+import { compareDecimals } from "../filter/decimal.ts";
 import { compareStrings } from "../filter/strings.ts";
 import { type Aggregation } from "./aggregation.ts";
 import { type Group } from "./group.ts";
@@ -9,8 +9,8 @@ import { sortIndexes, type Steps } from "./steps.ts";
 /** Compares two groups by their indexes. */
 type Compare = (a: number, b: number) => number;
 
-/** Computing a decimal takes a few microseconds. */
-const DECIMALS_PER_STEP = 256;
+/** Computing a group's value takes a few microseconds. */
+const VALUES_PER_STEP = 256;
 
 /** The groups of a finished aggregation in the plan's order, up to its limit. */
 export function* orderGroups(aggregation: Aggregation): Steps<readonly Group[]> {
@@ -36,15 +36,26 @@ function* comparisonOf(aggregation: Aggregation, { by, isDescending }: Order): S
   if (by === "key") return byKey(aggregation, sign);
   if (by === "count") return (a, b) => sign * (groups[a]!.count - groups[b]!.count);
   if (by === "distinct") return (a, b) => sign * (distinct!.countOf(a) - distinct!.countOf(b));
-  const values: (Decimal | undefined)[] = [];
-  for (const { index, numbers } of groups) {
-    const value =
-      typeof by === "string"
-        ? numbers[plan.measures.get(by)!]![by]
-        : percentiles!.percentileOf(by.rank, index);
-    if (values.push(value) % DECIMALS_PER_STEP === 0) yield;
+  if (typeof by === "string") {
+    const field = plan.measures.get(by)!;
+    const decimals = yield* mapGroups(groups, ({ numbers }) => numbers[field]![by]);
+    return (a, b) => compareOptional(decimals[a], decimals[b], compareDecimals, sign);
   }
-  return (a, b) => compareOptional(values[a], values[b], compareDecimals, sign);
+  const doubles = yield* mapGroups(groups, ({ index }) => percentiles!.percentileOf(by.rank, index));
+  return (a, b) => compareOptional(doubles[a], doubles[b], subtract, sign);
+}
+
+function* mapGroups<T>(groups: readonly Group[], valueOf: (group: Group) => T): Steps<T[]> {
+  const values: T[] = [];
+  for (const group of groups) {
+    values.push(valueOf(group));
+    if (values.length % VALUES_PER_STEP === 0) yield;
+  }
+  return values;
+}
+
+function subtract(a: number, b: number): number {
+  return a - b;
 }
 
 function byKey(aggregation: Aggregation, sign: number): Compare {

@@ -60,6 +60,12 @@ export class PairTable {
     this.#slots.fill(0);
   }
 
+  /** Frees what only {@link indexOf} needs. The pairs can still be read. */
+  freeSlots(): void {
+    free(this.#slots);
+    this.#slots = new Int32Array(0);
+  }
+
   /** Frees the memory. The table cannot be used afterwards. */
   free(): void {
     free(this.groups, this.values, this.#slots);

@@ -80,8 +80,7 @@ export class RoundingCounter {
     const index = table.indexOf(group, this.#round(number));
     if (index === this.counts.length) {
       const { length } = table.values;
-      // Each pair also needs two indexes when the numbers are sorted.
-      this.#memory.add((Math.min(length, MAX_PAIRS) - index) * 2 * Float64Array.BYTES_PER_ELEMENT);
+      this.#memory.add((Math.min(length, MAX_PAIRS) - index) * Float64Array.BYTES_PER_ELEMENT);
       this.counts = grown(this.counts, length);
     }
     this.counts[index] = index === size ? count : this.counts[index]! + count;
