@@ -46,6 +46,10 @@ export async function* loadGroups<T extends GroupToLoad>(
     const cache = options.cache ?? cacheOf(db);
     const pending = takeForStatement(groups.slice(start, start + MAX_GROUPS), cache, options.parts);
     start += pending.length;
+    if (pending.every(({ listed, cached }) => isComplete(listed, cached, options))) {
+      yield pending.map(({ listed, cached }) => ({ listed, group: cached }));
+      continue;
+    }
     await readMissing(db, pending, options);
     while (pending.length > 0) yield await decodeBatch(pending, cache, options);
   }
@@ -84,7 +88,6 @@ async function readMissing<T extends GroupToLoad>(
   options: LoadOptions<T>,
 ): Promise<void> {
   const incomplete = pending.filter(({ listed, cached }) => !isComplete(listed, cached, options));
-  if (incomplete.length === 0) return;
   const stored = incomplete.filter(({ listed }) => listed.temporary === undefined);
   const temporary = incomplete.filter(({ listed }) => listed.temporary !== undefined);
   const partsMissingIn = (some: readonly Pending<T>[]): readonly Part[] =>
