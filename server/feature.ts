@@ -4,7 +4,7 @@ import { type Dependency } from "#runtime/dependency.ts";
 import { type Service } from "#runtime/service.ts";
 import { type ServerContext } from "./context.ts";
 import { type Readiness } from "./health/readiness.ts";
-import { type DocumentedRoute } from "./openapi/routes.ts";
+import { type DocumentedMethodRoute, type DocumentedRoute } from "./openapi/routes.ts";
 import { type FastPath } from "./rpc/fast-path.ts";
 
 /**
@@ -18,6 +18,8 @@ export type Feature = (context: ServerContext, readiness: () => Readiness) => Fe
 export interface FeatureParts {
   readonly rpcServices?: readonly RpcService[];
   readonly httpRoutes?: readonly DocumentedRoute[];
+  /** Plain HTTP routes that call a method of `rpcServices`. A tenants-only server has them too. */
+  readonly methodRoutes?: readonly DocumentedMethodRoute[];
   /** Background tasks. They start before the port opens and stop after it closes. */
   readonly tasks?: readonly Service[];
   /** A warning for operators, if there is one. /readyz shows it, but it does not affect readiness. */

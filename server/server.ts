@@ -83,8 +83,10 @@ export async function createServer(process: ServerProcess, features: readonly Fe
     tracer,
     shutdown: shutdown.signal,
   };
+  const methodRoutes = parts.flatMap((part) => part.methodRoutes ?? []);
   const rpc = createRpc({
     ...shared,
+    methodRoutes,
     routes(plain) {
       const router = parts.reduce((inner, part) => part.wrapRouter?.(inner) ?? inner, plain);
       for (const service of rpcServices) service.register(router);
@@ -129,7 +131,7 @@ export async function createServer(process: ServerProcess, features: readonly Fe
   const mainRoutes = tenantsOnly
     ? [...featureRoutes.filter(({ path }) => path.startsWith("/portal")), ...health.publicRoutes]
     : [...featureRoutes, ...health.statusRoutes, ...(http.metricsPort === undefined ? [metricsRoute] : [])];
-  const reference = openApiRoute({ methods: rpc.methods, routes: mainRoutes, tenantsOnly });
+  const reference = openApiRoute({ methods: rpc.methods, methodRoutes, routes: mainRoutes, tenantsOnly });
   // The public server receives providers' webhooks too, but its API reference is for tenants.
   const undocumented = tenantsOnly ? featureRoutes.filter(({ path }) => path.startsWith(INBOUND_PATH)) : [];
   const mainPort = createServing({

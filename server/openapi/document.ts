@@ -4,13 +4,19 @@ import { type OpenApiDocument, type Operation, type Tag } from "#core/openapi.ts
 import { isOpenService, tenantMethods } from "../auth/scopes.ts";
 import { commentOn } from "./comments.ts";
 import { errorResponse, REASON_LIST } from "./errors.ts";
-import { describeMethod, pathOf } from "./methods.ts";
-import { describeRoute, type DocumentedRoute } from "./routes.ts";
+import { describeAccess, describeMethod, pathOf } from "./methods.ts";
+import {
+  describeRoute,
+  describeRouteAccess,
+  type DocumentedMethodRoute,
+  type DocumentedRoute,
+} from "./routes.ts";
 import { createSchemas } from "./schemas.ts";
 
 /** What a server serves on its main port. */
 export interface ServedApi {
   readonly methods: readonly DescMethod[];
+  readonly methodRoutes: readonly DocumentedMethodRoute[];
   readonly routes: readonly DocumentedRoute[];
   /** Whether it accepts only tenant tokens. */
   readonly tenantsOnly: boolean;
@@ -28,7 +34,7 @@ const INTRODUCTION = `Each method is a POST with a JSON body, as in the Connect 
  * The OpenAPI document of a server. For tenants it has only the methods that they can call, and the schemas of those,
  * and names no other. gRPC's own services for health and reflection are left out.
  */
-export function describeApi({ methods, routes, tenantsOnly }: ServedApi): OpenApiDocument {
+export function describeApi({ methods, methodRoutes, routes, tenantsOnly }: ServedApi): OpenApiDocument {
   // Many reasons name what only operators can do.
   const schemas = tenantsOnly ? createSchemas() : createSchemas(REASON_LIST);
   const tags = new Map<string, Tag>();
@@ -41,11 +47,16 @@ export function describeApi({ methods, routes, tenantsOnly }: ServedApi): OpenAp
   const addRoute = (route: DocumentedRoute): void => {
     if (route.doc === "web page") return;
     const description = route.doc(schemas);
-    add(route.path.replace("*", "{id}"), route.method, description.tag, describeRoute(route, description));
+    const operation = describeRoute(route.path, describeRouteAccess(route), description);
+    add(route.path.replace("*", "{id}"), route.method, description.tag, operation);
   };
   const addMethod = (method: DescMethod): void => {
     const tag = { name: method.parent.name, description: commentOn(method.parent) };
     add(pathOf(method), "POST", tag, describeMethod(method, schemas, tenantsOnly));
+  };
+  const addMethodRoute = ({ path, method, doc }: DocumentedMethodRoute): void => {
+    const description = doc(schemas);
+    add(path, "GET", description.tag, describeRoute(path, describeAccess(method, tenantsOnly), description));
   };
 
   const all = methods.filter(({ parent }) => !isOpenService(parent.typeName));
@@ -54,6 +65,7 @@ export function describeApi({ methods, routes, tenantsOnly }: ServedApi): OpenAp
   const isAdmin = ({ parent }: DescMethod): number => Number(parent.typeName.startsWith("weir.admin."));
   routes.filter(({ method }) => method !== "GET").forEach(addRoute);
   own.toSorted((a, b) => isAdmin(a) - isAdmin(b)).forEach(addMethod);
+  methodRoutes.filter(({ method }) => own.includes(method)).forEach(addMethodRoute);
   routes.filter(({ method }) => method === "GET").forEach(addRoute);
   const responses = { Error: errorResponse(schemas) };
 

@@ -31,18 +31,27 @@ export function pathOf(method: DescMethod): string {
   return `/${method.parent.typeName}/${method.name}`;
 }
 
-/** Describes a POST to a method in Connect's JSON. Tenants have no scopes, and their server has no reflection. */
-export function describeMethod(method: DescMethod, schemas: Schemas, tenantsOnly: boolean): Operation {
-  const isUnary = method.methodKind === "unary";
+/** Says who can call a method. Tenants have no scopes. */
+export function describeAccess(
+  method: DescMethod,
+  tenantsOnly: boolean,
+): Pick<Operation, "description" | "security"> {
   const scopes = tenantsOnly ? [] : [getOption(method, scope)];
   const narrow = getOption(method, narrow_scope) ? " A narrow form of it is enough." : "";
-  const access = [
+  const sentences = [
     ...scopes.map(
       (each) => `Needs the scope \`${[each, ...getOption(method, other_scopes)].join("` or `")}\`.${narrow}`,
     ),
     TENANTS[getOption(method, tenant_access)],
     getOption(method, viewer_access) ? "So can a viewer token." : undefined,
   ];
+  return { description: sentences.join(" ").trim(), security: [{ token: scopes }] };
+}
+
+/** Describes a POST to a method in Connect's JSON. A server for tenants has no reflection. */
+export function describeMethod(method: DescMethod, schemas: Schemas, tenantsOnly: boolean): Operation {
+  const isUnary = method.methodKind === "unary";
+  const access = describeAccess(method, tenantsOnly);
   const contentOf = (message: DescMessage): Content =>
     isUnary
       ? { "application/json": { schema: schemas.of(message) } }
@@ -57,8 +66,8 @@ export function describeMethod(method: DescMethod, schemas: Schemas, tenantsOnly
     summary: method.name
       .replaceAll(/\B[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)
       .replace(" api ", " API "),
-    description: paragraphs(commentOn(method.parent, method), !isUnary && FRAMES, access.join(" ").trim()),
-    security: [{ token: scopes }],
+    description: paragraphs(commentOn(method.parent, method), !isUnary && FRAMES, access.description),
+    security: access.security,
     requestBody: { required: true, content: contentOf(method.input) },
     responses: {
       200: {

@@ -1,5 +1,6 @@
 import { type Content, type Operation, type Tag } from "#core/openapi.ts";
 import { type HttpRoute } from "../http/http-routes.ts";
+import { type MethodRoute } from "../rpc/method-route.ts";
 import { paragraphs } from "./comments.ts";
 import { command, TOKEN_HEADER, urlWord } from "./curl.ts";
 import { ERRORS } from "./errors.ts";
@@ -20,6 +21,11 @@ export interface DocumentedRoute extends HttpRoute {
   readonly doc: RouteDoc | "web page";
 }
 
+/** A route that calls a method, with its description. */
+export interface DocumentedMethodRoute extends MethodRoute {
+  readonly doc: RouteDoc;
+}
+
 /** A body of any media type. Generators cannot send a range of types, nor most types other than JSON and this one. */
 export function anyBytes(description: string): Content {
   const schema = {
@@ -30,23 +36,29 @@ export function anyBytes(description: string): Content {
   return { "application/octet-stream": { schema } };
 }
 
-/** Completes the description of a route from its declaration. */
+/** Says who can use a route. */
+export function describeRouteAccess({
+  scope,
+  narrowScope,
+  isOpenTo,
+}: Pick<HttpRoute, "scope" | "narrowScope" | "isOpenTo">): Pick<Operation, "description" | "security"> {
+  if (scope === undefined || isOpenTo !== undefined) return { description: "Needs no token.", security: [] };
+  const description = `Needs the scope \`${scope}\`.${narrowScope ? " A narrow form of it is enough." : ""}`;
+  return { description, security: [{ token: [scope] }] };
+}
+
+/** Completes the description of a route. */
 export function describeRoute(
-  { path, narrowScope, ...route }: Pick<HttpRoute, "path" | "scope" | "narrowScope" | "isOpenTo">,
+  path: string,
+  access: Pick<Operation, "description" | "security">,
   { tag, curl = { curl: [] }, ...operation }: RouteDescription,
 ): Operation {
-  const scope = route.isOpenTo === undefined ? route.scope : undefined;
-  const token = scope === undefined ? [] : [TOKEN_HEADER];
+  const token = access.security.length === 0 ? [] : [TOKEN_HEADER];
   return {
     ...operation,
     tags: [tag.name],
-    description: paragraphs(
-      operation.description,
-      scope === undefined
-        ? "Needs no token."
-        : `Needs the scope \`${scope}\`.${narrowScope ? " A narrow form of it is enough." : ""}`,
-    ),
-    security: scope === undefined ? [] : [{ token: [scope] }],
+    description: paragraphs(operation.description, access.description),
+    security: access.security,
     responses: { ...ERRORS, ...operation.responses },
     "x-codeSamples": Object.entries(curl).map(([label, options]) =>
       command(label, [`curl ${urlWord(path.replace("*", "ID"))}`, ...token, ...options]),

@@ -26,6 +26,7 @@ import { type AdapterOptions, serveCall } from "./adapter.ts";
 import { type Call, callKey, measureCall, methodName, onAbort, outcomeOf } from "./call.ts";
 import { type Access, isOpenService, methodAccess, methodExceptions } from "../auth/scopes.ts";
 import { createInterceptor } from "./interceptor.ts";
+import { createRouteHandler, type MethodRoute } from "./method-route.ts";
 import { rejectPreviewInUrl } from "./preview-in-url.ts";
 import { createStreamRegistry } from "./streams.ts";
 import { rejectsUnknownFields } from "./unknown-fields.ts";
@@ -35,6 +36,8 @@ import { type FastPath, canUseFastPath, serveFastPath, type UnaryMethod, unaryMe
 export interface RpcOptions {
   /** Registers the services. */
   readonly routes: (router: ConnectRouter) => void;
+  /** Plain HTTP routes that call methods of those services. */
+  readonly methodRoutes?: readonly MethodRoute[];
   readonly authorize: Authorize;
   /**
    * Runs for each authorised call before its body is read, except the short ones of a fast path. It throws to turn the call
@@ -207,7 +210,12 @@ export function createRpc(options: RpcOptions): Rpc {
   const optionsFor = (needed: Access | undefined, header: string | null | undefined): AdapterOptions =>
     needed === "open" ? openOptions : hasTenantToken(header) ? tenantOptions : options;
   const unaryOptions = { ...options, exceptions, withDeadline: createCallDeadlines(options.shutdown) };
-  const handlers = new Map(router.handlers.map((handler) => [handler.requestPath, handler]));
+  const routeHandlers = (options.methodRoutes ?? []).map((route) =>
+    createRouteHandler(route, { ...options, gate }),
+  );
+  const handlers = new Map(
+    [...router.handlers, ...routeHandlers].map((handler) => [handler.requestPath, handler]),
+  );
 
   return {
     serve(request, response) {

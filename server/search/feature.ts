@@ -10,6 +10,7 @@ import { findKeptSince } from "./kept-since.ts";
 import { mayHaveLostEvents } from "./known-losses.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
+import { createStatsRoute } from "./stats-route/route.ts";
 import { createWaitForStoring } from "./wait-for-storing.ts";
 
 /** Reads stored events: search, export, aggregation, overview, and the journey of an event (../journey). */
@@ -51,5 +52,6 @@ export function searchFeature(context: ServerContext): FeatureParts {
       rpcService(SearchService, ["postgresql", "opensearch"], search),
       rpcService(OverviewService, ["postgresql", "opensearch"], overview),
     ],
+    methodRoutes: [createStatsRoute(search)],
   };
 }

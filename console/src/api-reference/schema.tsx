@@ -116,5 +116,6 @@ function typeOf(schema: Schema): string {
   if (schema.items) return `list of ${typeOf(schema.items)}`;
   if (values) return `map of ${typeOf(values)}`;
   if (schema.const !== undefined) return JSON.stringify(schema.const);
-  return [schema.type, schema.format && `(${schema.format})`].filter(Boolean).join(" ");
+  const types = [schema.type].flat().join(" or ");
+  return [types, schema.format && `(${schema.format})`].filter(Boolean).join(" ");
 }

@@ -140,7 +140,12 @@ it(
         isDenied && new RegExp(String.raw`\b${operationId}(Request|Response)?\b`).test(text),
       ]).toEqual([path, false]);
     }
-    expect(routesOf(tenants.document)).toEqual(["get /healthz", "get /readyz", "get /openapi.json"]);
+    expect(routesOf(tenants.document)).toEqual([
+      "get /v1/stats",
+      "get /healthz",
+      "get /readyz",
+      "get /openapi.json",
+    ]);
     for (const word of ["weir.admin", "AdminService", "IngestService", "OUTBOX_NOT_FOUND", "buf curl"])
       expect(text).not.toContain(word);
     const names = Object.keys(tenants.document.components.schemas);

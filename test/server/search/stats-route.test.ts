@@ -1,0 +1,261 @@
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+
+import { blocksOf } from "../../support/markdown.ts";
+import { sketch } from "../../support/server/events.ts";
+import { type Installation, startInstallation } from "../../support/server/tenant-installation.ts";
+import { loadReference, type Reference, type Reply } from "../openapi/reference.ts";
+
+const MINUTE_MS = 60_000;
+const DAY_MS = 86_400_000;
+/** Yesterday at 22:00 in UTC, which is today in Tokyo. */
+const START = Math.floor(Date.now() / DAY_MS) * DAY_MS - 120 * MINUTE_MS;
+const at = (minutes: number): string =>
+  new Date(START + minutes * MINUTE_MS).toISOString().replace(".000", "");
+const TODAY = at(120).slice(0, 10);
+
+let site: Installation;
+let reference: Reference;
+let token: string;
+
+function request(minutes: number, data: string, more: Record<string, string> = {}) {
+  return sketch({ type: "api.request", tenant: "acme", user: "ann", time: at(minutes), ...more }, data);
+}
+
+beforeAll(async () => {
+  site = await startInstallation(["api.request", "large"], { WEIR_SEARCH_EXPORTS: "1" });
+  reference = await loadReference(site.weir.baseUrl);
+  token = await site.weir.token({ scope: "events.read" });
+  await site.publish(
+    request(0, '{"route": "/a", "ms": 10}'),
+    request(1, '{"route": "/a", "ms": 30}', { user: "bob" }),
+    request(2, '{"route": "/b", "ms": 200}', { tenant: "other" }),
+    request(5, '{"route": "/a", "ms": 4000}', { type: "private" }),
+    request(6, '{"route": "/a", "ms": 0.5}'),
+    request(10, '{"cents": 12345678901234567891}\n', { type: "paid", subject: "json" }),
+    request(11, 'a "b"', { type: "paid", subject: "text", datacontenttype: "text/plain" }),
+  );
+});
+afterAll(() => site[Symbol.asyncDispose]());
+
+const bearer = (secret: string): RequestInit => ({ headers: { authorization: `Bearer ${secret}` } });
+
+/** Also checks the response against the OpenAPI document. */
+function get(query: string, secret = token): Promise<Reply> {
+  return reference.fetch(`/v1/stats?${query}`, bearer(secret));
+}
+
+async function viewerToken(): Promise<string> {
+  const created = { parent: "tenants/acme", filter: "ext.user = ann" };
+  return (await site.operator.tenants.createViewerToken(created)).secret;
+}
+
+interface InfinityQuery {
+  readonly url: string;
+  readonly url_options: { readonly params: readonly Readonly<Record<"key" | "value", string>>[] };
+  readonly root_selector: string;
+  readonly columns: readonly { readonly selector: string }[];
+}
+
+test.each([
+  [
+    0,
+    "utc",
+    [
+      [at(0), "/a", 30],
+      [at(0), "/b", 200],
+      [at(5), "/a", 0.5],
+    ],
+  ],
+  [
+    2,
+    "Asia/Tokyo",
+    [
+      [`${TODAY}T00:00:00+09:00`, "/a", 30],
+      [`${TODAY}T00:00:00+09:00`, "/b", 200],
+    ],
+  ],
+])(
+  "the manual's Grafana panel gets its columns, with its period number %i",
+  async (period, zone, expected) => {
+    const panel = blocksOf("docs/guides/search.md").find(({ text }) => text.includes("infinity-datasource"))!;
+    const target = (JSON.parse(panel.text) as { targets: InfinityQuery[] }).targets[0]!;
+    const query = new URLSearchParams();
+    for (const { key, value } of target.url_options.params) {
+      const expanded = value
+        .replace("${__timeFrom}", String(START))
+        .replace("${__timeTo}", String(START + 60 * MINUTE_MS + 123))
+        .replace("${__timezone}", zone)
+        .replace(/\$__customInterval\(\w+,(\w+),\w+,(\w+),(\w+)\)/, `$${period + 1}`);
+      query.append(key, expanded);
+    }
+    const { body } = await reference.fetch(`${target.url}?${String(query)}`, bearer(token));
+    const rows = (body as Record<string, Record<string, unknown>[]>)[target.root_selector]!;
+    // In a selector, a dot without a backslash leads into an object.
+    const names = target.columns.map(({ selector }) => selector.split(/(?<!\\)\./)[0]!.replaceAll("\\", ""));
+    expect(rows.map((row) => names.map((name) => row[name]))).toEqual(expected);
+  },
+);
+
+test("returns the first rows, and the totals of all groups", async () => {
+  const values = "sum=data.ms&avg=data.ms&min=data.ms&max=data.ms&distinct=ext.user";
+  const percentiles = "percentile_of=data.ms&percentiles=0,50&percentiles=99.9";
+  const counts = { missing: 0, notNumbers: 0, erased: 0 };
+  const { body } = await get(
+    `filter=type=api.request&by=data.route&${values}&${percentiles}&order_by=count+desc&limit=1`,
+  );
+  expect(body).toEqual({
+    rows: [
+      {
+        "data.route": "/a",
+        count: 3,
+        sum: 40.5,
+        avg: 13.5,
+        min: 0.5,
+        max: 30,
+        p0: 0.5,
+        p50: 10,
+        "p99.9": 30,
+        distinct: 2,
+        ...counts,
+      },
+    ],
+    complete: true,
+    count: 4,
+    sum: 240.5,
+    avg: 60.125,
+    min: 0.5,
+    max: 200,
+    p0: 0.5,
+    p50: 10,
+    "p99.9": 200,
+    distinct: 2,
+    ...counts,
+    groupCount: 2,
+    percentileError: 0,
+    possiblyErased: 0,
+    storingBehind: false,
+    mayBeLost: false,
+  });
+});
+
+test("keeps every digit, gives latest events, and says what is missing", async () => {
+  const query = "filter=type=paid&by=subject&max=data.cents&latest=true&order_by=key";
+  expect((await get(query)).body).toMatchObject({
+    complete: false,
+    rows: [
+      { subject: "json", latest: { type: "paid", time: at(10) } },
+      { subject: "text", max: null, missing: 1, latest: { dataText: 'a "b"' } },
+    ],
+  });
+  const response = await fetch(`${site.weir.baseUrl}/v1/stats?${query}`, bearer(token));
+  expect(await response.text()).toMatch(
+    /"max":12345678901234567891,.*"data":\{"cents": 12345678901234567891\}/,
+  );
+});
+
+test("a row's time is the start of its shortest period", async () => {
+  const monday = Temporal.PlainDate.from(TODAY).subtract({
+    days: Temporal.PlainDate.from(TODAY).dayOfWeek - 1,
+  });
+  const timeOf = async (by: string) => ((await get(`${by}&tz=+09:00`)).body as { rows: object[] }).rows;
+  expect(await timeOf("by=month")).toMatchObject([{ time: `${TODAY.slice(0, 7)}-01T00:00:00+09:00` }]);
+  expect(await timeOf("by=month&by=week")).toMatchObject([
+    { time: `${String(monday)}T00:00:00+09:00`, week: String(monday), month: TODAY.slice(0, 7) },
+  ]);
+});
+
+test.each([
+  [`since=${at(1)}&until=${at(6)}`, 3],
+  [`since=${TODAY}T07:01:00+09:00`, 6],
+  [`since=${START + MINUTE_MS}`, 6],
+  [`until=${START / 1_000 + 60}`, 1],
+  [`since=${TODAY}`, 0],
+  [`since=${TODAY}&tz=Asia/Tokyo`, 7],
+  ["since=now-2d&until=now+1h", 7],
+  [`filter=type=paid OR type=private&since=${at(11)}`, 1],
+])("%s selects %i events", async (query, count) => {
+  expect((await get(query)).body).toMatchObject({ count });
+});
+
+test.each([
+  ["sinse=now-1h", "Did you mean since?"],
+  ["sum=data.a&sum=data.b", "sum: Give it only once."],
+  ["since=", "is not a time"],
+  ["since=20261101", "is not a time"],
+  ["since=2026-02-30", "is not a time"],
+  ["since=now-1y", "is not a time"],
+  ["since=now&until=now-1h", "until: Must be later than since."],
+  ["since=2026-11-01&tz=browser", "Unknown time zone"],
+  ["filter=type=a) OR (type=b&since=now-1h", "filter: At 6"],
+  ["by=2m", "Cannot group by"],
+  ["percentile_of=data.ms&percentiles=p95", "percentiles: Use numbers"],
+  ["latest=no", "latest: Use true or false."],
+  ["limit=-1", "limit: Use a whole number"],
+  ["limit=99999999999999999999", "100,000"],
+])("rejects %s", async (query, message) => {
+  expect(await get(query)).toMatchObject({
+    status: 400,
+    body: { message: expect.stringContaining(message) },
+  });
+});
+
+describe("as a call of AggregateEvents", () => {
+  test("it adds up only what the token may read", async () => {
+    const tokens = [
+      token,
+      await site.weir.token({ scope: "events.read:api.request" }),
+      site.acme.token,
+      await viewerToken(),
+    ];
+    const sums = [];
+    for (const secret of tokens) sums.push(((await get("sum=data.ms", secret)).body as { sum: number }).sum);
+    expect(sums).toEqual([4240.5, 240.5, 40.5, 10.5]);
+    expect(await get("by=principal", site.acme.token)).toMatchObject({ status: 400 });
+  });
+
+  test("it checks the token before the query, and takes only GET", async () => {
+    expect(await reference.fetch("/v1/stats?unknown=1")).toMatchObject({ status: 401 });
+    const post = await fetch(`${site.weir.baseUrl}/v1/stats`, { ...bearer(token), method: "POST" });
+    expect([post.status, post.headers.get("allow"), await post.text()]).toEqual([
+      405,
+      "GET",
+      expect.stringContaining("Use GET."),
+    ]);
+  });
+
+  test("a large result keeps its permit until the client has read it or left", { tags: "slow" }, async () => {
+    const ids = Array.from({ length: 30 }, (_, index) => `large-${10 + index}`);
+    for (const id of ids)
+      await site.publish(request(-3_000, JSON.stringify("x".repeat(900_000)), { id, type: "large" }));
+    const query = "filter=type=large&by=id&latest=true&order_by=key";
+    expect(await get(query)).toMatchObject({
+      status: 400,
+      body: { details: [{ debug: { reason: "RESULT_TOO_LARGE" } }] },
+    });
+
+    const unread = await fetch(`${site.weir.baseUrl}/v1/stats?${query}&limit=100`, bearer(token));
+    expect(await get("")).toMatchObject({ status: 503 });
+    await unread.body!.cancel();
+    const { rows } = (await get(`${query}&limit=100`)).body as {
+      rows: { id: string; latest: { data: string } }[];
+    };
+    expect(rows.map(({ id, latest }) => [id, latest.data.length])).toEqual(ids.map((id) => [id, 900_000]));
+
+    // A viewer token may have one call at a time.
+    const viewer = await viewerToken();
+    const ofViewer = await fetch(`${site.weir.baseUrl}/v1/stats?${query}&limit=100`, bearer(viewer));
+    expect([ofViewer.status, (await get("", viewer)).status]).toEqual([200, 429]);
+    await ofViewer.body!.cancel();
+  });
+
+  // It comes last, because it locks the tenant out.
+  test("it counts against a tenant's limits", async () => {
+    const viewer = await viewerToken();
+    await site.operator.tenants.updateTenant({
+      tenant: { name: "tenants/acme", limits: { searches: 0 } },
+      updateMask: { paths: ["limits.searches"] },
+    });
+    for (const secret of [site.acme.token, viewer])
+      await expect.poll(() => get("", secret)).toMatchObject({ status: 429 });
+  });
+});
