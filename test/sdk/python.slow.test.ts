@@ -84,6 +84,7 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
       const unsigned = await fetch(`http://127.0.0.1:${port}/webhooks`, { method: "POST", body: "{}" });
       expect(unsigned.status).toBe(401);
       expect(await bash("python search.py")).toBe(`found ${name} 120\n`);
+      expect(await bash("python stats.py")).toMatch(/^\d{4}-\d\d-\d\d 120 120\n$/);
 
       const tail = start("python tail.py");
       await expect.poll(tail.output).toContain("{");

@@ -21,6 +21,7 @@ from ._inbox.mark import mark_all_handled, mark_all_handled_async
 from ._new_event import NewEvent
 from ._outbox import record, record_async
 from ._publish import BatchError, PublishError
+from ._stats import Stats, StatsGroup
 from .gen.weir.v1.event_pb import Receipt
 
 __all__ = [
@@ -42,6 +43,8 @@ __all__ = [
     "Receipt",
     "RejectDelivery",
     "RetryDelivery",
+    "Stats",
+    "StatsGroup",
     "Violation",
     "WeirError",
     "cause_extensions",

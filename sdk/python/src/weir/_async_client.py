@@ -17,6 +17,7 @@ from ._inbox.inbox import AsyncInbox
 from ._new_event import NewEvent
 from ._publish import Publication
 from ._publish_queue import PublishQueue
+from ._stats import Stats, StatsCall, StatsOptions
 from ._subscriptions.declaration import Declaration, SubscriptionSettings
 from ._subscriptions.ensure import ensure
 from .gen.weir.v1.event_pb import Receipt
@@ -87,6 +88,19 @@ class AsyncClient(BaseClient):
             if not page.next_page_token:
                 return
             request.page_token = page.next_page_token
+
+    async def stats(self, filter: str = "", **options: Unpack[StatsOptions]) -> Stats:
+        """Like `Client.stats`. Cancelling the task ends the call."""
+        call = StatsCall(filter, options)
+        search = self.service(SearchServiceClient, timeout=math.inf)
+        while True:
+            try:
+                async for response in search.aggregate_events(call.request):
+                    call.add(response)
+                return call.finish()
+            except ConnectError as error:
+                delay = call.fail(error)
+            await asyncio.sleep(delay)
 
     async def ensure_subscription(
         self,

@@ -20,6 +20,7 @@ from ._gevent import run_event_loop
 from ._inbox.inbox import Inbox
 from ._new_event import NewEvent
 from ._publish import Publication
+from ._stats import Stats, StatsCall, StatsOptions
 from ._subscriptions.declaration import Declaration, SubscriptionSettings
 from ._subscriptions.ensure import ensure
 from .gen.weir.v1.event_pb import Receipt
@@ -107,6 +108,27 @@ class Client(BaseClient):
             if not page.next_page_token:
                 return
             request.page_token = page.next_page_token
+
+    def stats(self, filter: str = "", **options: Unpack[StatsOptions]) -> Stats:
+        """Has the server count the events that match a filter, in total and by group, and compute with their fields.
+
+        `sum`, `avg`, `min`, `max`, `percentile_of` and `distinct` each name a field, such as "data.amount". `by` is a
+        list of up to three fields or periods, which are in UTC unless you pass `time_zone`. `order_by` and `limit`
+        select the first groups. Check the result's `complete` before you rely on it.
+
+        The call has no timeout, starts again after a transient failure, and never returns a part of a result. Raises a
+        TypeError or ValueError for an argument that cannot be sent, and a WeirError for any other failure.
+        """
+        call = StatsCall(filter, options)
+        search = self.service(SearchServiceClientSync, timeout=math.inf)
+        while True:
+            try:
+                for response in search.aggregate_events(call.request):
+                    call.add(response)
+                return call.finish()
+            except ConnectError as error:
+                delay = call.fail(error)
+            time.sleep(delay)
 
     def ensure_subscription(
         self,
