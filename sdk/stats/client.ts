@@ -9,9 +9,9 @@ import type { Stats, StatsQuery } from "./types.ts";
 /** The part of `WeirClient` that aggregates events. */
 export interface WeirStatsClient<Events = unknown> {
   /**
-   * Has the server count the matching events, in total and by group, and compute exact sums, averages, minimums and
-   * maximums, and each group's latest event. It has no timeout, and starts again after a transient failure. Check the
-   * result's `complete` before you rely on it.
+   * Has the server count the matching events, in total and by group, and compute sums, averages, minimums, maximums,
+   * percentiles, distinct counts and each group's latest event. It has no timeout, and starts again after a transient
+   * failure. Check the result's `complete` before you rely on it.
    *
    * It never resolves with a partial result after a failure. It rejects with a TypeError for an unknown key, a
    * StatsError for a field that cannot be used or too large a result, the signal's reason, or the error of a failed

@@ -28,8 +28,13 @@ export interface StatsSource {
   readonly toEvent: (event: Event) => PlainEvent;
 }
 
+type Request = MessageInitShape<typeof AggregateEventsRequestSchema>;
+
 const LIMIT_REASONS = ["TOO_MANY_GROUPS", "GROUP_KEYS_TOO_LONG", "RESULT_TOO_LARGE"];
 const MAX_ATTEMPTS = 7;
+const FIELDS = [...MEASURES, "percentileOf", "distinct"] as const;
+/** A server of Weir 0.13 ignores these, and can be told by its result, which lacks `group_count`. */
+const NEWER_KEYS = ["percentileOf", "percentiles", "distinct", "limit", "orderBy"] as const;
 
 /** Implements `WeirClient.stats`. */
 export async function requestStats(
@@ -40,12 +45,13 @@ export async function requestStats(
   checkQuery(query);
   checkKeys(options, ["signal"]);
   const { signal } = options;
-  const { filter = "", by = [], sum, avg, min, max, latest = false } = query;
   const zone = timeZoneOf(query);
-  const request = { filter, groupBy: [...by], sum, avg, min, max, latest, timeZone: zone?.id ?? "" };
+  const request = toRequest(query, zone);
   for (let attempts = 1; ; attempts++) {
     try {
-      return toStats(await aggregate(search, request, query.onProgress, signal), zone, toEvent);
+      const result = await aggregate(search, request, query.onProgress, signal);
+      if (result.groupCount === undefined) rejectNewerKeys(query);
+      return toStats(result, query, zone, toEvent);
     } catch (error) {
       signal?.throwIfAborted();
       const failure = weirErrorOf(error);
@@ -62,15 +68,30 @@ export async function requestStats(
 }
 
 function checkQuery(query: StatsQuery): void {
-  checkKeys(query, ["filter", ...MEASURES, "latest", "by", "timeZone", "onProgress"]);
-  const { filter = "", by = [], latest = false } = query;
+  checkKeys(query, ["filter", ...MEASURES, ...NEWER_KEYS, "latest", "by", "timeZone", "onProgress"]);
+  const { filter = "", by = [], latest = false, percentiles, limit, orderBy = "" } = query;
   if (typeof filter !== "string") throw new TypeError("filter must be a string");
-  for (const name of MEASURES)
+  for (const name of FIELDS)
     if (query[name] !== undefined && typeof query[name] !== "string")
       throw new TypeError(`${name} must be one field, such as "data.amount"`);
   if (typeof latest !== "boolean") throw new TypeError("latest must be true or false");
   if (!Array.isArray(by) || by.some((name) => typeof name !== "string"))
     throw new TypeError('by must be an array of fields, such as ["data.currency"]');
+  // The server would read an empty list as the default ranks, and a limit of 0 as none.
+  const isRanks = Array.isArray(percentiles) && percentiles.length > 0 && percentiles.every(Number.isFinite);
+  if (percentiles !== undefined && !isRanks)
+    throw new TypeError("percentiles must be an array of numbers, such as [50, 95]");
+  if (limit !== undefined && !(Number.isInteger(limit) && limit > 0 && limit < 2 ** 31))
+    throw new TypeError("limit must be a whole number from 1 to 100,000");
+  if (typeof orderBy !== "string") throw new TypeError('orderBy must be a string, such as "count desc"');
+}
+
+function rejectNewerKeys(query: StatsQuery): void {
+  if (!NEWER_KEYS.some((key) => query[key] !== undefined)) return;
+  throw new StatsError(
+    "SERVER_TOO_OLD",
+    "The server is too old for percentiles, distinct counts, a limit or an order. Upgrade every server to Weir 0.14.",
+  );
 }
 
 function timeZoneOf({ by = [], timeZone }: StatsQuery): TimeZone | undefined {
@@ -78,22 +99,33 @@ function timeZoneOf({ by = [], timeZone }: StatsQuery): TimeZone | undefined {
   return timeZone ? { name: timeZone, id: timeZone } : localTimeZone();
 }
 
+function toRequest(query: StatsQuery, zone: TimeZone | undefined): Request {
+  const { filter = "", by = [], percentiles = [], latest = false, limit = 0, orderBy = "" } = query;
+  const { sum, avg, min, max, percentileOf, distinct } = query;
+  const values = { sum, avg, min, max, percentileOf, percentiles: [...percentiles], distinct, latest };
+  return { filter, groupBy: [...by], timeZone: zone?.id ?? "", ...values, limit, orderBy };
+}
+
+/** Returns the result with all its groups, including those that came before it. */
 async function aggregate(
   search: StatsSource["search"],
-  request: MessageInitShape<typeof AggregateEventsRequestSchema>,
+  request: Request,
   onProgress: StatsQuery["onProgress"],
   signal: AbortSignal | undefined,
 ): Promise<AggregateResult> {
   signal?.throwIfAborted();
   const call = startCall(signal, 0);
-  let [searchedTo, result] = [new Date(), undefined as AggregateResult | undefined];
+  const chunks: AggregateGroup[][] = [];
+  let searchedTo = new Date();
+  let result: AggregateResult | undefined;
   try {
     for await (const { message } of search.aggregateEvents(request, { signal: call.signal, timeoutMs: 0 })) {
-      // Only a request with a limit gets chunks.
-      if (message.case === "chunk") continue;
+      if (message.case === "chunk") chunks.push(message.value.groups);
       if (message.case === "result") result = message.value;
-      else if (message.value?.searchedTo) searchedTo = timestampDate(message.value.searchedTo);
-      if (message.value) onProgress?.({ count: Number(message.value.count), searchedTo });
+      if (message.case === "progress" && message.value.searchedTo)
+        searchedTo = timestampDate(message.value.searchedTo);
+      if (message.case === "progress" || message.case === "result")
+        onProgress?.({ count: Number(message.value.count), searchedTo });
       signal?.throwIfAborted();
     }
   } finally {
@@ -101,7 +133,7 @@ async function aggregate(
     call.cancel();
   }
   if (result === undefined) throw new ConnectError(TRUNCATED);
-  return result;
+  return { ...result, groups: [...chunks.flat(), ...result.groups] };
 }
 
 function explain(error: ConnectError, { reason, message, violations }: WeirError): Error {
@@ -109,11 +141,13 @@ function explain(error: ConnectError, { reason, message, violations }: WeirError
   if (problems.length > 0)
     return new StatsError("INVALID_QUERY", problems.map(({ description }) => description).join(" "));
   if (LIMIT_REASONS.includes(reason ?? "")) return new StatsError("TOO_MANY_GROUPS", message);
+  if (reason === "TOO_MANY_VALUES") return new StatsError("TOO_MANY_VALUES", message);
   return error;
 }
 
 function toStats(
   result: AggregateResult,
+  query: StatsQuery,
   zone: TimeZone | undefined,
   toEvent: StatsSource["toEvent"],
 ): Stats {
@@ -124,7 +158,9 @@ function toStats(
     possiblyErased: Number(result.possiblyErased),
     keptSince: result.keptSince && timestampDate(result.keptSince),
     ...toTotals(result),
+    ...(query.percentileOf !== undefined && { percentileError: result.percentileError }),
     timeZone: zone?.name,
+    groupCount: result.groupCount ?? result.groups.length,
     groups: result.groups.map((group) => ({
       key: group.key.map(({ kind }) => (kind.case === "stringValue" ? kind.value : null)),
       ...toTotals(group),
@@ -135,13 +171,15 @@ function toStats(
 }
 
 function toTotals(totals: AggregateResult | AggregateGroup): StatsTotals {
-  const { count, sum, avg, min, max, missing, notNumbers, erased } = totals;
+  const { count, sum, avg, min, max, percentiles, distinct, missing, notNumbers, erased } = totals;
   return {
     count: Number(count),
     sum,
     ...(avg !== undefined && { avg }),
     ...(min !== undefined && { min }),
     ...(max !== undefined && { max }),
+    ...percentiles,
+    ...(distinct !== undefined && { distinct: Number(distinct) }),
     missing: Number(missing),
     notNumbers: Number(notNumbers),
     erased: Number(erased),

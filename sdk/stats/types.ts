@@ -12,14 +12,30 @@ export interface StatsQuery {
   readonly min?: string | undefined;
   /** The field whose largest number to find, as in `sum`. */
   readonly max?: string | undefined;
+  /** The field whose percentiles to find, as in `sum`. */
+  readonly percentileOf?: string | undefined;
+  /** Up to ten ranks from 0 to 100, for `percentileOf`. Default: 50, 95 and 99. */
+  readonly percentiles?: readonly number[] | undefined;
+  /** The field whose different values to count: a string attribute such as "subject", `data.PATH` or `ext.NAME`. */
+  readonly distinct?: string | undefined;
   /** Whether to return each group's newest event by time, with its data. */
   readonly latest?: boolean | undefined;
   /**
-   * Up to three fields to group by, such as "type" or "data.currency", or the "minute", "hour", "day" or "month" of the
-   * event's time.
+   * Up to three fields to group by, such as "type" or "data.currency", or a period of the event's time: "minute", "5m",
+   * "10m", "15m", "30m", "hour", "day", "week" or "month".
    */
   readonly by?: readonly string[] | undefined;
-  /** The time zone of those periods, such as "UTC" or "Europe/Berlin". Default: the local time zone. */
+  /**
+   * Returns only the first groups, at most 100,000. The totals still cover all groups. Without a limit, the events may form
+   * only 10,000 groups.
+   */
+  readonly limit?: number | undefined;
+  /**
+   * The order of the groups: "key", "count", or a requested value such as "sum", "distinct" or "p95". It is ascending unless
+   * " desc" follows. Default: by time if `by` has a period, and then by sum and by count, largest first.
+   */
+  readonly orderBy?: string | undefined;
+  /** The time zone of the periods, such as "UTC" or "Europe/Berlin". Default: the local time zone. */
   readonly timeZone?: string | undefined;
   /** Called about twice a second during a slow call, and at its end. */
   readonly onProgress?: ((progress: StatsProgress) => void) | undefined;
@@ -45,10 +61,17 @@ export interface StatsTotals {
   readonly min?: string;
   /** The largest number. Absent unless it was asked for and there is a number. */
   readonly max?: string;
-  /** How many events lack a field of `sum`, `avg`, `min` or `max`, or have a payload that cannot be read. */
+  /**
+   * Each requested percentile as a decimal, under a name such as `p95` or `p99.9`. It is the smallest number that at least that
+   * percentage of the numbers do not exceed. Absent if there is no number.
+   */
+  readonly [percentile: `p${number}`]: string | undefined;
+  /** The number of different values, compared as text. Absent unless it was asked for. */
+  readonly distinct?: number;
+  /** How many events lack a field to compute with, or have a payload that cannot be read. */
   readonly missing: number;
   /**
-   * How many events have a value in one of those fields that the filter function `number()` cannot parse, such as null or
+   * How many events have a value that the filter function `number()` cannot parse where a number is needed, such as null or
    * "1,000".
    */
   readonly notNumbers: number;
@@ -60,8 +83,8 @@ export interface StatsTotals {
 export interface StatsGroup<Latest = PlainEvent> extends StatsTotals {
   /**
    * A value for each field, as text, so 7 and "7" are one group. It is null if the field is missing or null, "{…}" for
-   * any object or array, like "2026-11-30T09:00:00+01:00" for a minute or an hour, like "2026-11-30" for a day, and
-   * like "2026-11" for a month.
+   * any object or array, like "2026-11-30T09:00:00+01:00" for a period of up to an hour, like "2026-11-30" for a day or
+   * the Monday of a week, and like "2026-11" for a month.
    */
   readonly key: readonly (string | null)[];
   /**
@@ -75,11 +98,12 @@ export interface StatsGroup<Latest = PlainEvent> extends StatsTotals {
 
 /** The totals of all events that match a query, and of each group. */
 export interface Stats<Latest = PlainEvent> extends StatsTotals {
-  /**
-   * The groups, in time order if `by` has a period, and otherwise largest first. Without `by`, all events are
-   * one group.
-   */
+  /** The groups, in the order of `orderBy`. Without `by`, all events are one group. */
   readonly groups: readonly StatsGroup<Latest>[];
+  /** The number of groups, including those that `limit` leaves out. */
+  readonly groupCount: number;
+  /** 0 if the percentiles are exact, and otherwise the bound of their relative error. Absent without `percentileOf`. */
+  readonly percentileError?: number;
   /** The time zone of the periods. Undefined unless `by` has one. */
   readonly timeZone?: string | undefined;
   /**
@@ -96,9 +120,9 @@ export interface Stats<Latest = PlainEvent> extends StatsTotals {
    */
   readonly keptSince: Date | undefined;
   /**
-   * True if `missing`, `notNumbers`, `erased` and `possiblyErased` are 0, none of `keptSince`, `storingBehind` and
-   * `mayBeLost` is set, and no latest event is erased or absent. Erased events do not make a count incomplete if the query
-   * uses only fields that erasure keeps, such as the type and the time.
+   * True if `missing`, `notNumbers`, `erased`, `possiblyErased` and `percentileError` are 0, none of `keptSince`,
+   * `storingBehind` and `mayBeLost` is set, and no latest event is erased or absent. Erased events do not make a count
+   * incomplete if the query uses only fields that erasure keeps, such as the type and the time.
    */
   readonly complete: boolean;
 }
