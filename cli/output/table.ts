@@ -4,7 +4,9 @@ import { stripVTControlCharacters } from "node:util";
 export function toTable(titles: readonly string[], rows: readonly (readonly string[])[]): readonly string[] {
   const all = [titles, ...rows];
   const widthOf = (cell: string): number => stripVTControlCharacters(cell).length;
-  const widths = titles.map((_, column) => Math.max(...all.map((row) => widthOf(row[column]!.trimEnd()))));
+  const widths = titles.map((_, column) =>
+    all.reduce((widest, row) => Math.max(widest, widthOf(row[column]!.trimEnd())), 0),
+  );
   return all.map((row) =>
     row
       .map((cell, column) => {

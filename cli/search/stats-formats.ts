@@ -1,16 +1,17 @@
 import { and } from "../../lib/frontend/search/filter-text.ts";
 import {
-  createMeasureFormat,
+  createValueFormat,
   describeGaps,
+  describeSize,
   filterErrors,
-  MEASURE_TITLES,
-  measuresOf,
   NO_VALUE,
   payloadTextOf,
+  titleOf,
+  valueNamesOf,
 } from "../../lib/frontend/search/stats.ts";
 import { type PlainEvent, type Stats, type StatsGroup, type StatsQuery } from "../../sdk/index.ts";
 import { escapeControls, withoutControls } from "../output/control-characters.ts";
-import { formatCount, plural } from "../output/progress.ts";
+import { formatCount } from "../output/progress.ts";
 import { toTable } from "../output/table.ts";
 import { toCell } from "./export-formats.ts";
 
@@ -33,13 +34,13 @@ const GAP_COLUMNS = [
 
 function toText(stats: Stats, query: StatsQuery): string {
   const { by = [], latest } = query;
-  const measures = measuresOf(query);
-  const formats = measures.map((measure) => createMeasureFormat(measure, [stats, ...stats.groups]));
+  const values = valueNamesOf(query);
+  const formats = values.map((name) => createValueFormat(name, [stats, ...stats.groups]));
   const gaps = GAP_COLUMNS.filter(([name]) => stats[name] > 0);
   const titles = [
     ...by.map((name) => `${withoutControls(name)} `),
     "EVENTS",
-    ...measures.map((measure) => MEASURE_TITLES[measure].toUpperCase()),
+    ...values.map((name) => titleOf(name).toUpperCase()),
     ...gaps.map(([, title]) => title),
     ...(latest ? ["LATEST ", "DATA "] : []),
   ];
@@ -51,8 +52,7 @@ function toText(stats: Stats, query: StatsQuery): string {
     ...(latest ? timeAndDataOf(group.latest).map((text) => shortened(text.replaceAll(/\s+/g, " "))) : []),
   ]);
   // Groups are often in different units, such as currencies, so the last line has no sum.
-  const total =
-    by.length === 0 ? [] : ["", `${plural(stats.count, "event")} in ${plural(rows.length, "group")}.`];
+  const total = by.length === 0 ? [] : ["", `${describeSize(stats)}.`];
   if (stats.timeZone) total.push(`Dates are in the time zone ${withoutControls(stats.timeZone)}.`);
   const lines = rows.length === 0 ? ["No events match."] : [...toTable(titles, rows), ...total];
   if (!stats.complete)
@@ -94,10 +94,10 @@ function wholeFilterOf(group: StatsGroup, { filter = "" }: StatsQuery): string |
 
 function toCsv(stats: Stats, query: StatsQuery): string {
   const { by = [], latest } = query;
-  const measures = measuresOf(query);
+  const values = valueNamesOf(query);
   // CSV cannot escape control characters, and a terminal would act on them.
   const cellOf = (text: string | null): string => toCell(withoutControls(text ?? ""));
-  const numberColumns = measures.length === 0 ? [] : [...measures, "missing", "not_numbers"];
+  const numberColumns = values.length === 0 ? [] : [...values, "missing", "not_numbers"];
   const zone = stats.timeZone === undefined ? [] : [cellOf(stats.timeZone)];
   const header = [
     ...by.map(cellOf),
@@ -108,13 +108,13 @@ function toCsv(stats: Stats, query: StatsQuery): string {
     ...zone.map(() => "time_zone"),
     ...(latest ? ["latest_name", "latest_time", "latest_data"] : []),
   ];
-  // A measure is not users' text, so a negative one stays a number.
+  // A computed value is not users' text, so a negative one stays a number.
   const rowOf = (group: StatsGroup) => [
     // As in PostgreSQL's CSV, quotes tell an empty string from a missing value.
     ...group.key.map((value) => (value === "" ? '""' : cellOf(value))),
     group.count,
-    ...measures.map((measure) => group[measure] ?? ""),
-    ...(measures.length === 0 ? [] : [group.missing, group.notNumbers]),
+    ...values.map((name) => group[name] ?? ""),
+    ...(values.length === 0 ? [] : [group.missing, group.notNumbers]),
     group.erased,
     stats.complete,
     ...zone,

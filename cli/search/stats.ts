@@ -7,6 +7,7 @@ import {
   describeGaps,
   filterErrors,
   isGroupingName,
+  parseRanks,
 } from "../../lib/frontend/search/stats.ts";
 import {
   createWeirClient,
@@ -16,7 +17,7 @@ import {
   type StatsQuery,
 } from "../../sdk/index.ts";
 import { localTimeZone } from "../../sdk/stats/time-zone.ts";
-import { filterArgument, repeated } from "../command/arguments.ts";
+import { filterArgument, integer, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { parseTimeZone } from "../command/time-zone.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
@@ -29,8 +30,7 @@ import { openOutput } from "../output/output.ts";
 import { plural, showProgress } from "../output/progress.ts";
 import { STATS_FORMATS } from "./stats-formats.ts";
 
-interface Options
-  extends ConnectionOptions, Pick<StatsQuery, "sum" | "avg" | "min" | "max" | "latest" | "by"> {
+interface Options extends ConnectionOptions, Omit<StatsQuery, "filter" | "timeZone" | "onProgress"> {
   readonly since?: Timestamp;
   readonly until?: Timestamp;
   readonly format?: keyof typeof STATS_FORMATS;
@@ -41,7 +41,7 @@ interface Options
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Count the stored events that match, in total or by group, and compute exact sums, averages, minimums and maximums.\n\n" +
+      "Count the stored events that match, in total or by group, and compute sums, averages, minimums, maximums, percentiles and distinct counts.\n\n" +
         "The result says if it may be incomplete: if values are missing or are not numbers, if accepted events are not stored yet, or if erasure or retention " +
         "may have taken events. The command prints nothing if it is interrupted.",
     )
@@ -56,11 +56,23 @@ export function define(command: WeirCommand): void {
     .option("--avg <field>", "the field to average")
     .option("--min <field>", "the field whose smallest number to find")
     .option("--max <field>", "the field whose largest number to find")
-    .option("--latest", "add each group's newest event, with its data")
+    .option("--percentile-of <field>", "the field whose percentiles to find")
+    .option("--percentiles <ranks>", "up to ten ranks from 0 to 100 (default: 50,95,99)", addRanks)
+    .option("--distinct <field>", "the field whose different values to count, such as subject")
+    .option("--latest", "add each group's newest matching event, with its data")
     .option(
       "--by <field>",
-      "group by a field, such as data.currency, or by minute, hour, day or month in the local time zone; repeat for up to three",
+      "group by a field, such as data.currency, or by minute, 5m, 10m, 15m, 30m, hour, day, week or month in the local time zone; repeat for up to three",
       repeated,
+    )
+    .option(
+      "--order-by <order>",
+      'order the groups by key, count or a computed value, such as "p95 desc" (default: by time, then largest first)',
+    )
+    .option(
+      "--limit <n>",
+      "print only the first groups, at most 100000; needed for over 10000 groups",
+      integer(1, 100_000),
     )
     .addOption(
       new Option("--format <format>", "how to print the result (default: table)").choices(
@@ -71,7 +83,7 @@ export function define(command: WeirCommand): void {
     .connectionOptions("the scope events.read")
     .exitCodes({
       0: "the result is complete",
-      2: "invalid arguments or filter, or too many groups",
+      2: "invalid arguments or filter, or too many groups or values",
       3: "reading failed or was interrupted",
       4: "the result was printed, but may be incomplete",
     })
@@ -95,10 +107,18 @@ function timeOrDate(text: string): Timestamp {
   throw new InvalidArgumentError("That date does not exist.");
 }
 
+function addRanks(text: string, earlier: readonly number[] = []): number[] {
+  const ranks = parseRanks(text);
+  if (ranks === undefined) throw new InvalidArgumentError("Use numbers from 0 to 100, such as 50,95,99.9.");
+  return [...earlier, ...ranks];
+}
+
 async function printStats(options: Options, filter = ""): Promise<number> {
-  const { sum, avg, min, max, latest, by = [], format = options.json ? "json" : "table" } = options;
+  const { by = [], format = options.json ? "json" : "table" } = options;
   if (options.json && format !== "json") throw new UsageError(`Use either --json or --format ${format}.`);
-  const query = { filter: withRange(filter, options), sum, avg, min, max, latest, by };
+  const { sum, avg, min, max, percentileOf, percentiles, distinct, latest, limit, orderBy } = options;
+  const values = { sum, avg, min, max, percentileOf, percentiles, distinct, latest };
+  const query = { filter: withRange(filter, options), ...values, by, limit, orderBy };
   const { client } = connect(options, createWeirClient);
   using stop = stopOnSignals();
   let reached: StatsProgress | undefined;

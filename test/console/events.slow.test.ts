@@ -172,6 +172,59 @@ describe("the Events page", () => {
     await panel(page, "Payload").getByText("-5.75").waitFor();
   });
 
+  test("a chart's address restores its figures, its value and its time zone in another browser", async () => {
+    const lastHour = (Math.floor(Date.now() / 3_600_000) - 1) * 3_600_000;
+    const requests = Array.from({ length: 120 }, (_, index) => ({
+      source: "/api",
+      time: new Date(lastHour + index * 30_000),
+      data: JSON.stringify({ route: `/${"ab"[index % 2]}`, ms: index * (1 + (index % 2)), user: index % 7 }),
+    }));
+    await store(suite.weir, requests);
+    const page = await openEvents({ filter: "source = /api", stats: "1" });
+    expect(await page.getByLabel("Time zone").inputValue()).toBe("Europe/Berlin");
+    const fields = {
+      "Group by": "15m",
+      "Then by": "data.route",
+      "Time zone": "Asia/Kathmandu",
+      "Percentiles of": "data.ms",
+      Ranks: "50, 99.9",
+      "Distinct values of": "data.user",
+      "Order by": "p50 desc",
+      Limit: "seven",
+    };
+    for (const [label, value] of Object.entries(fields))
+      await page.getByLabel(label, { exact: true }).fill(value);
+    await page.getByText("Use a whole number above 0.").waitFor();
+    await page.getByLabel("Limit").fill("7");
+    await button(page, "Calculate").click();
+    await page.getByRole("img", { name: "p50 by 15m" }).waitFor();
+    await page
+      .getByRole("group", { name: "Value in the chart" })
+      .getByRole("button", { name: "p99.9" })
+      .click();
+
+    const other = await openEvents(Object.fromEntries(new URL(page.url()).searchParams));
+    await other.getByText("120 events in 8 groups, limited to 7").waitFor();
+    const clock = (ms: number): string =>
+      new Date(ms + 345 * 60_000).toISOString().slice(0, 16).replace("T", " ");
+    const slowest = other.getByRole("table", { name: "Groups" }).locator("tbody tr").first();
+    expect(await slowest.locator("th, td").allTextContents()).toEqual([
+      `${clock(lastHour + 45 * 60_000)} +05:45 · /b`,
+      "15",
+      "210",
+      "238",
+      "7",
+    ]);
+    await screenshot(other, "stats-percentiles");
+    await other.getByRole("img", { name: "p99.9 by 15m" }).hover({ position: { x: 70, y: 60 } });
+    await expect
+      .poll(() => other.locator(".chart-tip > *").allTextContents())
+      .toEqual([`${clock(lastHour)}:00`, "/a–", "/b58"]);
+    await expectAccessible(other);
+    await other.setViewportSize({ width: 390, height: 844 });
+    await screenshot(other, "stats-percentiles-390");
+  });
+
   test("shows a day of events, and loads more as the table scrolls", async () => {
     const page = await openEvents({ filter: 'type = "com.acme.*"' });
     await untilTotal(page, TRAFFIC.length);

@@ -1,7 +1,15 @@
-import { useMemo, useState } from "react";
+import { useMemo } from "react";
 
-import { MEASURE_TITLES, measuresOf, NO_VALUE, TIME_UNITS, type TimeUnit } from "#frontend/search/stats.ts";
+import {
+  NO_VALUE,
+  TIME_UNITS,
+  type TimeUnit,
+  titleOf,
+  type ValueName,
+  valueNamesOf,
+} from "#frontend/search/stats.ts";
 import { type Stats, type StatsGroup, type StatsQuery } from "#sdk/index.ts";
+import { setParams, useParams } from "../lib/url-state.ts";
 import { Chart, type ChartData, Legend } from "../ui/chart.tsx";
 import { Segmented } from "../ui/forms/fields.tsx";
 
@@ -20,29 +28,35 @@ const INTERVAL_MS: Readonly<Record<TimeUnit, number>> = {
 };
 /** The number of tokens from --chart-type-0 on. */
 const MAX_SERIES = 6;
-const TITLES = { count: "Events", ...MEASURE_TITLES };
 
-type Value = keyof typeof TITLES;
+type Value = ValueName | "count";
+
+/** The value that a result is mainly about: the value that orders it, or else the first. */
+export function leadingValueOf(query: StatsQuery): Value {
+  const values: Value[] = [...valueNamesOf(query), "count"];
+  return values.find((each) => each === query.orderBy?.split(" ")[0]) ?? values[0]!;
+}
 
 /** One value of a result over time, with a series for each of its other keys. Shows nothing unless it is grouped by time. */
 export function StatsChart({ stats, query }: { readonly stats: Stats; readonly query: StatsQuery }) {
-  const values: Value[] = [...measuresOf(query), "count"];
-  const [value, setValue] = useState(values[0]!);
+  const values: Value[] = [...valueNamesOf(query), "count"];
+  const chosen = useParams().get("chart");
+  const value = values.find((each) => each === chosen) ?? leadingValueOf(query);
   const unit = TIME_UNITS.find((each) => query.by?.includes(each));
   const chart = useMemo(() => unit && toChart(stats, query.by!, unit, value), [stats, query.by, unit, value]);
   if (chart === undefined || stats.count === 0) return null;
-  const { data, seriesCount } = chart;
+  const { data, timeZone, seriesCount } = chart;
   return (
     <div className="stats-chart">
       {values.length > 1 && (
         <Segmented
           label="Value in the chart"
-          options={values.map((each) => ({ value: each, label: TITLES[each] }))}
+          options={values.map((each) => ({ value: each, label: titleOf(each) }))}
           value={value}
-          onChange={setValue}
+          onChange={(each) => setParams({ chart: each }, { replace: true })}
         />
       )}
-      <Chart key={value} label={`${TITLES[value]} by ${unit}`} data={data} />
+      <Chart key={value} label={`${titleOf(value)} by ${unit}`} data={data} timeZone={timeZone} />
       <Legend series={data.series} />
       {seriesCount > MAX_SERIES && (
         <small className="muted">
@@ -58,16 +72,14 @@ function toChart(
   by: readonly string[],
   unit: TimeUnit,
   value: Value,
-): { readonly data: ChartData; readonly seriesCount: number } {
+): { readonly data: ChartData; readonly timeZone: string; readonly seriesCount: number } {
   const intervalMs = INTERVAL_MS[unit];
-  const timeOf = ({ key }: StatsGroup): number => {
-    const period = key[by.indexOf(unit)]!;
-    if (INTERVAL_MS[unit] < DAY_MS) return Date.parse(period);
-    // Without an offset, a time is read in the browser's zone, which is the only other zone that the console offers.
-    return Date.parse(`${period}${unit === "month" ? "-01" : ""}T00:00${timeZone === "UTC" ? "Z" : ""}`);
-  };
+  // Date.parse reads a date or a month in UTC, so a chart in UTC labels it as the result does.
+  const chartZone = intervalMs >= DAY_MS ? "UTC" : timeZone!;
+  const timeOf = ({ key }: StatsGroup): number => Date.parse(key[by.indexOf(unit)]!);
+  const starts = [...new Set(groups.map(timeOf))].toSorted((a, b) => a - b);
   // An empty period follows each run of periods, so that no line is drawn across a time without events.
-  const times = [...new Set(groups.map(timeOf))].flatMap((time, index, all) =>
+  const times = starts.flatMap((time, index, all) =>
     (all[index + 1] ?? time) - time > 1.5 * intervalMs ? [time, time + intervalMs] : [time],
   );
   const otherKeys = ({ key }: StatsGroup) =>
@@ -82,11 +94,12 @@ function toChart(
       const byTime = new Map(members.map((group) => [timeOf(group), Number(group[value])]));
       const names = otherKeys(members[0]!).map((key) => (key === "" ? "(empty)" : (key ?? NO_VALUE)));
       return {
-        label: names.join(" · ") || TITLES[value],
+        label: names.join(" · ") || titleOf(value),
         color: `--chart-type-${index}`,
         values: times.map((time) => (Number.isFinite(byTime.get(time)) ? byTime.get(time)! : null)),
       };
     });
   // Series are often in different units, such as currencies, so only counts are stacked.
-  return { data: { times, intervalMs, series, isLines: value !== "count" }, seriesCount: all.length };
+  const data = { times, intervalMs, series, isLines: value !== "count" };
+  return { data, timeZone: chartZone, seriesCount: all.length };
 }

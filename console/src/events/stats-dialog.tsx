@@ -2,16 +2,14 @@ import "./stats.css";
 
 import { useQuery } from "@tanstack/react-query";
 import { Square } from "lucide-react";
-import { useState } from "react";
+import { useEffect, useEffectEvent, useState } from "react";
 
-import { MEASURE_TITLES, MEASURES } from "#frontend/search/stats.ts";
+import { TIME_UNITS, valueNamesOf } from "#frontend/search/stats.ts";
 import { toPlainEvent } from "#sdk/cloudevents/plain-event.ts";
 import { type StatsProgress } from "#sdk/index.ts";
 import { requestStats } from "#sdk/stats/stats.ts";
 import { queryClient } from "../api/client.ts";
 import { plural } from "../lib/format.ts";
-import { zone } from "../lib/preferences.ts";
-import { useStore } from "../lib/store.ts";
 import { setParams, useParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { CodeBlock } from "../ui/details.tsx";
@@ -20,14 +18,12 @@ import { ErrorNotice, Notice, Progress } from "../ui/feedback.tsx";
 import { Checkbox, TextField } from "../ui/forms/fields.tsx";
 import { Time } from "../ui/time.tsx";
 import { search } from "./queries.ts";
+import { errorsOf, FIELD_ROWS, FORM_PARAMS, formOf, queryOf, tidied } from "./stats-form.ts";
 import { StatsResult } from "./stats-result.tsx";
 import { rangedFilter, type View } from "./view.ts";
 
-/** The fields are in the URL, so that going back from a group's events shows the result again. */
-const PARAMS = ["by", "by2", "by3", ...MEASURES];
-const CLOSED = Object.fromEntries(["stats", "latest", ...PARAMS].map((name) => [name, undefined]));
-const BY_LABELS = ["Group by", "Then by", "And by"];
-const SUGGESTIONS = ["minute", "hour", "day", "month", "type", "source", "subject", "severity", "ext.tenant"];
+const CLOSED = Object.fromEntries(["stats", "chart", ...FORM_PARAMS].map((name) => [name, undefined]));
+const GROUPINGS = [...TIME_UNITS, "type", "source", "subject", "severity", "ext.tenant"];
 const RESULT_KEPT_MS = 600_000;
 
 interface StatsDialogProps {
@@ -36,57 +32,47 @@ interface StatsDialogProps {
   readonly expected: number;
 }
 
-/** Aggregates the events that match a view, by group. */
+/** Aggregates the events that match a view, by group. The URL has the form, and opening that URL shows its result. */
 export default function StatsDialog({ view, expected }: StatsDialogProps) {
   const params = useParams();
-  const [texts, setTexts] = useState(() => PARAMS.map((name) => params.get(name) ?? ""));
-  const [latest, setLatest] = useState(params.has("latest"));
+  const [typed, setTyped] = useState(() => formOf(params));
   const [progress, setProgress] = useState<StatsProgress>();
   const [isStopped, setStopped] = useState(false);
-  const fields = texts.map((text) => text.trim());
-  const [sum, avg, min, max] = fields.slice(BY_LABELS.length).map((field) => field || undefined);
-  const query = {
-    filter: rangedFilter(view),
-    by: fields.slice(0, BY_LABELS.length).filter((field) => field !== ""),
-    sum,
-    avg,
-    min,
-    max,
-    latest,
-    timeZone: useStore(zone) === "utc" ? "UTC" : undefined,
-  };
+  const form = tidied(typed);
+  const errors = errorsOf(form);
+  const query = queryOf(form, rangedFilter(view));
   const queryKey = ["stats", query];
   const { data, dataUpdatedAt, error, isFetching, refetch } = useQuery({
     queryKey,
     queryFn: ({ signal }) =>
       requestStats({ search, toEvent: toPlainEvent }, { ...query, onProgress: setProgress }, { signal }),
-    // It may scan every match, so it runs only when the user asks.
+    // It may scan every match, so it runs only when the user asks, or opens the URL of a result.
     enabled: false,
     retry: false,
     gcTime: RESULT_KEPT_MS,
     structuralSharing: false,
   });
   const start = (): void => {
-    const chosen = Object.fromEntries(PARAMS.map((name, index) => [name, fields[index]]));
-    setParams({ ...chosen, latest: latest ? "1" : undefined }, { replace: true });
+    if (Object.keys(errors).length > 0) return;
+    setParams(form, { replace: true });
     setProgress(undefined);
     setStopped(false);
     void refetch({ cancelRefetch: false });
   };
+  const restore = useEffectEvent(() => {
+    if (data === undefined && FORM_PARAMS.some((name) => params.has(name))) start();
+  });
+  useEffect(() => restore(), []);
   const stop = (): void => {
     setStopped(true);
     void queryClient.cancelQueries({ queryKey });
   };
   const close = (): void => setParams(CLOSED, { replace: true });
-  const control = (index: number) => ({
-    mono: true,
-    autoCapitalize: "none",
-    value: texts[index]!,
-    onChange(text: string) {
-      setTexts(texts.with(index, text));
-      setStopped(false);
-    },
-  });
+  const change = (name: string, text: string): void => {
+    setTyped({ ...typed, [name]: text });
+    setStopped(false);
+  };
+  const orders = ["key", "count", ...valueNamesOf(query)].flatMap((name) => [`${name} desc`, name]);
   const read = plural(progress?.count ?? 0, "event");
   const footer = (
     <>
@@ -131,41 +117,46 @@ export default function StatsDialog({ view, expected }: StatsDialogProps) {
   return (
     <Dialog
       title="Group and sum"
-      description="Counts every event that matches this filter, by group or over time, and computes with its numbers exactly."
+      description="Counts every event that matches this filter, by group or over time, and computes with its values."
       wide
       onClose={close}
       onSubmit={start}
       footer={footer}
     >
       <CodeBlock label="Filter" text={query.filter || "All events"} />
-      <div className="stats-fields">
-        {BY_LABELS.map((label, index) => (
-          <TextField
-            key={label}
-            label={label}
-            list="stats-suggestions"
-            placeholder={index === 0 ? "data.currency" : ""}
-            {...control(index)}
-          />
-        ))}
-      </div>
-      <div className="stats-fields">
-        {MEASURES.map((measure, index) => (
-          <TextField
-            key={measure}
-            label={MEASURE_TITLES[measure]}
-            placeholder={index === 0 ? "data.amount" : ""}
-            {...control(BY_LABELS.length + index)}
-          />
-        ))}
-      </div>
-      <Checkbox label="Show each group's latest event" checked={latest} onChange={setLatest} />
-      <datalist id="stats-suggestions">
-        {SUGGESTIONS.map((field) => (
-          <option key={field}>{field}</option>
-        ))}
-      </datalist>
+      {FIELD_ROWS.map((fields) => (
+        <div key={fields[0].name} className="stats-fields">
+          {fields.map(({ name, ...field }) => (
+            <TextField
+              key={name}
+              {...field}
+              mono
+              autoCapitalize="none"
+              value={typed[name]}
+              error={errors[name]}
+              onChange={(text) => change(name, text)}
+            />
+          ))}
+        </div>
+      ))}
+      <Checkbox
+        label="Show each group's latest event"
+        checked={query.latest === true}
+        onChange={(isTicked) => change("latest", isTicked ? "1" : "")}
+      />
+      <Suggestions id="stats-groupings" values={GROUPINGS} />
+      <Suggestions id="stats-orders" values={orders} />
       {outcome}
     </Dialog>
+  );
+}
+
+function Suggestions({ id, values }: { readonly id: string; readonly values: readonly string[] }) {
+  return (
+    <datalist id={id}>
+      {[...new Set(values)].map((value) => (
+        <option key={value}>{value}</option>
+      ))}
+    </datalist>
   );
 }

@@ -2,21 +2,23 @@ import { useState } from "react";
 import { Link } from "wouter";
 
 import {
-  createMeasureFormat,
+  createValueFormat,
   describeGaps,
-  MEASURE_TITLES,
-  measuresOf,
+  describeSize,
   NO_VALUE,
   payloadTextOf,
+  TIME_UNITS,
+  titleOf,
+  valueNamesOf,
 } from "#frontend/search/stats.ts";
 import { type PlainEvent, type Stats, type StatsGroup, type StatsQuery } from "#sdk/index.ts";
 import { and } from "../filter/conditions.ts";
-import { formatCount, plural } from "../lib/format.ts";
+import { formatCount } from "../lib/format.ts";
 import { href, type Params, useParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Time } from "../ui/time.tsx";
-import { StatsChart } from "./stats-chart.tsx";
+import { leadingValueOf, StatsChart } from "./stats-chart.tsx";
 
 const GROUPS_PER_STEP = 100;
 const PAYLOAD_CHARACTERS = 200;
@@ -37,11 +39,12 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
   const others = { ...Object.fromEntries(useParams()), ...params };
   const [shown, setShown] = useState(GROUPS_PER_STEP);
   const { groups } = stats;
-  const measures = measuresOf(query);
-  const formats = measures.map((measure) => createMeasureFormat(measure, groups));
-  const valueOf = (group: StatsGroup): number => Number(group[measures[0] ?? "count"] ?? 0);
+  const names = valueNamesOf(query);
+  const formats = names.map((name) => createValueFormat(name, groups));
+  const leading = leadingValueOf(query);
+  const valueOf = (group: StatsGroup): number => Number(group[leading] ?? 0);
   const sizeOf = (group: StatsGroup): number => Math.min(Math.abs(valueOf(group)), Number.MAX_VALUE);
-  const largest = Math.max(...groups.map(sizeOf)) || 1;
+  const largest = groups.reduce((most, group) => Math.max(most, sizeOf(group)), 0) || 1;
   const rows = groups.slice(0, shown).map((group) => (
     <tr key={JSON.stringify(group.key)}>
       <th scope="row">
@@ -60,7 +63,7 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
       </th>
       <td>{formatCount(group.count)}</td>
       {formats.map((format, index) => (
-        <td key={measures[index]}>
+        <td key={names[index]}>
           {format(group)}
           {index === 0 && <LeftOut group={group} />}
         </td>
@@ -76,8 +79,8 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
         </Notice>
       )}
       <p className="muted" role="status">
-        {plural(stats.count, "event")} in {plural(groups.length, "group")}, as of <Time value={readAt} />.
-        {stats.timeZone && ` Dates are in the time zone ${stats.timeZone}.`}
+        {describeSize(stats)}, as of <Time value={readAt} />.
+        {stats.timeZone && ` The periods are in the time zone ${stats.timeZone}.`}
       </p>
       <StatsChart stats={stats} query={query} />
       {rows.length > 0 && (
@@ -85,15 +88,15 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
           <table
             className="stats-table"
             aria-label="Groups"
-            data-wide={measures.length > 1 || latest || undefined}
+            data-wide={names.length > 1 || latest || undefined}
           >
             <thead>
               <tr>
                 <th scope="col">{by.join(" · ") || "Group"}</th>
                 <th scope="col">Events</th>
-                {measures.map((measure) => (
-                  <th key={measure} scope="col">
-                    {MEASURE_TITLES[measure]}
+                {names.map((name) => (
+                  <th key={name} scope="col">
+                    {titleOf(name)}
                   </th>
                 ))}
                 {latest && (
@@ -119,7 +122,7 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
 function GroupName({ group, by }: { readonly group: StatsGroup; readonly by: readonly string[] }) {
   // The offset stays, because it tells a repeated hour from the first.
   const key = group.key.map((value, level) =>
-    by[level] === "minute" || by[level] === "hour"
+    TIME_UNITS.some((unit) => unit === by[level])
       ? value!.replace(/T(\d\d:\d\d):00Z?/, " $1 ").trim()
       : value,
   );

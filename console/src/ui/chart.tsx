@@ -3,7 +3,7 @@ import "uplot/dist/uPlot.min.css";
 import { useEffect, useEffectEvent, useRef, useState } from "react";
 import uPlot from "uplot";
 
-import { formatCompact, formatCount, formatDuration, formatTime } from "../lib/format.ts";
+import { formatCompact, formatCount, formatDuration } from "../lib/format.ts";
 import { isDark, zone } from "../lib/preferences.ts";
 import { useStore } from "../lib/store.ts";
 import { Swatch } from "./swatch.tsx";
@@ -34,12 +34,14 @@ interface ChartProps {
   readonly label: string;
   readonly data: ChartData;
   readonly height?: number;
+  /** The time zone of the labels, such as "Europe/Berlin". Default: the zone that the user has chosen. */
+  readonly timeZone?: string;
   /** Called with whole intervals when the user drags across the chart or clicks a bar. */
   readonly onZoom?: (fromMs: number, toMs: number) => void;
 }
 
 /** A stacked bar chart over time. */
-export function Chart({ label, data, height = 160, onZoom }: ChartProps) {
+export function Chart({ label, data, height = 160, timeZone, onZoom }: ChartProps) {
   const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(undefined);
   const [hover, setHover] = useState<{
@@ -48,12 +50,13 @@ export function Chart({ label, data, height = 160, onZoom }: ChartProps) {
     readonly flip: boolean;
   }>();
   const [chosenZone, dark] = [useStore(zone), useStore(isDark)];
+  const shownZone = timeZone ?? (chosenZone === "utc" ? "UTC" : undefined);
   const latest = useEffectEvent(() => ({ data, onZoom }));
   const colors = data.series.map(({ color }) => color).join();
 
   useEffect(() => {
     const element = container.current as HTMLElement;
-    const options = plotOptions(element, () => latest().data, chosenZone === "utc");
+    const options = plotOptions(element, () => latest().data, shownZone);
     const zoom = (chart: uPlot, left: number, right: number): void => {
       const { times, intervalMs } = latest().data;
       const [from, to] = [times[chart.posToIdx(left)], times[chart.posToIdx(right)]];
@@ -90,7 +93,7 @@ export function Chart({ label, data, height = 160, onZoom }: ChartProps) {
       observer.disconnect();
       chart.destroy();
     };
-  }, [colors, height, chosenZone, dark]);
+  }, [colors, height, shownZone, dark]);
   useEffect(() => plot.current?.setData(stack(data)), [data]);
 
   const hoveredTime = hover && data.times[hover.index];
@@ -99,7 +102,7 @@ export function Chart({ label, data, height = 160, onZoom }: ChartProps) {
       <div ref={container} role="img" aria-label={label} style={{ height }} />
       {hover && hoveredTime !== undefined && (
         <div className="popover chart-tip" data-flip={hover.flip || undefined} style={{ left: hover.x }}>
-          <span className="muted">{formatTime(hoveredTime, chosenZone)}</span>
+          <span className="muted">{clockOf(shownZone).format(hoveredTime)}</span>
           {data.series.toReversed().map((series) => (
             <div key={series.label} className="row">
               <Swatch color={series.color} />
@@ -146,10 +149,15 @@ function stack({ times, intervalMs, series, isDuration, isLines }: ChartData): u
 const TICK = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 4 });
 const DAY = new Intl.DateTimeFormat("en", { month: "short", day: "numeric", timeZone: "UTC" });
 
+/** Writes a time like "2026-11-30 09:00:00", as Swedish does. Without a zone, it uses the browser's. */
+function clockOf(timeZone: string | undefined): Intl.DateTimeFormat {
+  return new Intl.DateTimeFormat("sv-SE", { dateStyle: "short", timeStyle: "medium", timeZone });
+}
+
 function plotOptions(
   element: HTMLElement,
   data: () => ChartData,
-  isUtc: boolean,
+  timeZone: string | undefined,
 ): Omit<uPlot.Options, "width" | "height"> {
   // A canvas cannot use CSS variables, so the browser resolves them first.
   const resolve = (token: string): string => {
@@ -161,8 +169,9 @@ function plotOptions(
     font: `11px ${getComputedStyle(element).fontFamily}`,
     ticks: { show: false },
   };
+  const clock = clockOf(timeZone);
   const tick = (ms: number, stepMs: number): string => {
-    const text = formatTime(ms, isUtc ? "utc" : "local");
+    const text = clock.format(ms);
     if (stepMs >= 86_400_000 || text.endsWith("00:00:00"))
       return stepMs > 86_400_000 * 27 ? text.slice(0, 7) : DAY.format(Date.parse(text.slice(0, 10)));
     return text.slice(11, stepMs < 60_000 ? 19 : 16);
@@ -170,7 +179,7 @@ function plotOptions(
   const bars = uPlot.paths.bars?.({ size: [0.82, 48, 1] }) as uPlot.Series.PathBuilder;
   return {
     ms: 1,
-    ...(isUtc && { tzDate: (ms: number) => uPlot.tzDate(new Date(ms), "Etc/UTC") }),
+    ...(timeZone !== undefined && { tzDate: (ms: number) => uPlot.tzDate(new Date(ms), timeZone) }),
     // A label is centred on its tick, which can be at the right edge.
     padding: [8, 26, 0, 0],
     legend: { show: false },

@@ -1,11 +1,17 @@
-import { type Measure, MEASURES, TIME_UNITS } from "#core/aggregate/names.ts";
+import {
+  DEFAULT_PERCENTILES,
+  type Measure,
+  MEASURES,
+  percentileName,
+  TIME_UNITS,
+} from "#core/aggregate/names.ts";
 import { isFieldName } from "#core/filter/field.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { type PlainEvent, type Stats, type StatsQuery } from "#sdk/index.ts";
 import { type StatsTotals } from "#sdk/stats/types.ts";
 import { plural } from "../amounts.ts";
 
-export { MEASURES, TIME_UNITS, type TimeUnit } from "#core/aggregate/names.ts";
+export { TIME_UNITS, type TimeUnit } from "#core/aggregate/names.ts";
 
 /** How a group without a value is shown. */
 export const NO_VALUE = "(none)";
@@ -18,30 +24,65 @@ const MAY_BE_LOST =
 /** Beyond this many decimal places, one sum does not make the others longer. */
 const MAX_PADDING = 6;
 
-/** The headings of what can be computed from a field's numbers. */
-export const MEASURE_TITLES: Readonly<Record<Measure, string>> = {
+/** The keys of a query that name a field with numbers. */
+const NUMBER_KEYS = [...MEASURES, "percentileOf"] as const;
+
+/** The name of a computed value in a result, in `orderBy` and in a CSV header. */
+export type ValueName = Measure | `p${number}` | "distinct";
+
+const TITLES: Readonly<Partial<Record<string, string>>> = {
+  count: "Events",
   sum: "Sum",
   avg: "Average",
   min: "Minimum",
   max: "Maximum",
+  distinct: "Distinct",
 };
 
-/** The measures that a query asks for. */
-export function measuresOf(query: StatsQuery): Measure[] {
-  return MEASURES.filter((measure) => query[measure] !== undefined);
+/** The heading of a value. A percentile's is its name, such as "p95". */
+export function titleOf(name: ValueName | "count"): string {
+  return TITLES[name] ?? name;
 }
 
-/** Returns a function that writes a measure of each of these groups for people. It rounds only averages. */
-export function createMeasureFormat(
-  measure: Measure,
+/** The values that a query asks for, besides the count. */
+export function valueNamesOf(query: StatsQuery): ValueName[] {
+  const ranks = query.percentileOf === undefined ? [] : (query.percentiles ?? DEFAULT_PERCENTILES);
+  return [
+    ...MEASURES.filter((measure) => query[measure] !== undefined),
+    ...ranks.map((rank) => percentileName(rank) as ValueName),
+    ...(query.distinct === undefined ? [] : ["distinct" as const]),
+  ];
+}
+
+/** Returns a function that writes a value of each of these groups for people. It rounds only averages. */
+export function createValueFormat(
+  name: ValueName,
   groups: readonly StatsTotals[],
 ): (group: StatsTotals) => string {
-  const format = measure === "avg" ? formatAverage : createExactFormat(groups.map((group) => group[measure]));
-  return (group) => (group[measure] === undefined ? "–" : format(group[measure]));
+  const textOf = (group: StatsTotals): string | undefined => group[name]?.toString();
+  const format = name === "avg" ? formatAverage : createExactFormat(groups.map(textOf));
+  return (group) => (textOf(group) === undefined ? "–" : format(textOf(group)!));
+}
+
+/** Parses a list such as "50, 95, 99.9". Returns undefined if it has anything but numbers. */
+export function parseRanks(text: string): number[] | undefined {
+  const ranks = text.split(",").map((rank) => rank.trim());
+  return ranks.every((rank) => /^\d+(?:\.\d+)?$/.test(rank)) ? ranks.map(Number) : undefined;
+}
+
+/** Says how many events and groups a result has, and how many of the groups its limit lets through. */
+export function describeSize({ count, groupCount, groups }: Stats): string {
+  const size = `${plural(count, "event")} in ${plural(groupCount, "group")}`;
+  return groups.length < groupCount ? `${size}, limited to ${groups.length.toLocaleString("en")}` : size;
 }
 
 const TWO_PLACES = new Intl.NumberFormat("en", { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 const THREE_DIGITS = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const PERCENT = new Intl.NumberFormat("en", {
+  style: "percent",
+  maximumSignificantDigits: 2,
+  roundingMode: "ceil",
+});
 
 function formatAverage(average: string): string {
   const size = Math.abs(Number(average));
@@ -67,17 +108,26 @@ export function payloadTextOf({ dataJson, dataText, dataBase64 }: PlainEvent): s
 
 /** Says why a result may be incomplete, in a sentence or two for each reason. */
 export function describeGaps(stats: Stats, query: StatsQuery): string[] {
-  const { missing, notNumbers, erased, possiblyErased, keptSince } = stats;
+  const { missing, notNumbers, erased, possiblyErased, keptSince, percentileError = 0 } = stats;
   if (stats.complete) return [];
-  const fields = [...new Set(measuresOf(query).map((measure) => query[measure]))].join(" or ");
+  const numberFields = new Set(NUMBER_KEYS.flatMap((key) => query[key] ?? []));
+  const allFields = query.distinct === undefined ? numberFields : new Set([...numberFields, query.distinct]);
   const lost = query.latest ? stats.groups.filter(({ latest }) => latest === undefined).length : 0;
   const some = (count: number, one: string, many: string, rest: string): string[] =>
     count === 0 ? [] : [`${plural(count, one, many)} ${rest}`];
   return [
     ...(stats.storingBehind ? [STORING_BEHIND] : []),
     ...(stats.mayBeLost ? [MAY_BE_LOST] : []),
-    ...some(missing, "event has", "events have", `no ${fields}.`),
-    ...some(notNumbers, "event has", "events have", `a value in ${fields} that is not a number.`),
+    ...some(missing, "event has", "events have", `no ${[...allFields].join(" or ")}.`),
+    ...some(
+      notNumbers,
+      "event has",
+      "events have",
+      `a value in ${[...numberFields].join(" or ")} that is not a number.`,
+    ),
+    ...(percentileError === 0
+      ? []
+      : [`The percentiles are rounded, by at most ${PERCENT.format(percentileError)}.`]),
     ...some(
       erased,
       "event was",
@@ -105,7 +155,9 @@ export function describeGaps(stats: Stats, query: StatsQuery): string[] {
 }
 
 /** Names each field of `by` that no event has, because it is probably misspelt. */
-export function describeAbsentFields({ groups }: Stats, by: readonly string[]): string[] {
+export function describeAbsentFields({ groups, groupCount }: Stats, by: readonly string[]): string[] {
+  // A group that the limit leaves out may have a value.
+  if (groups.length < groupCount) return [];
   return by
     .filter((_, index) => groups.length > 0 && groups.every(({ key }) => key[index] === null))
     .map((name) => `No matching event has a value in ${name}. If you expected one, check the name.`);

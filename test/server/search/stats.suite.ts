@@ -260,6 +260,56 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       ]);
     });
 
+    test("the command prints percentiles and distinct counts of the first groups, in each format", async () => {
+      const args = ["source = /sensors subject = a", "--percentile-of=data.celsius", "--percentiles=50,99.9"];
+      args.push("--distinct=data.celsius", "--by=30m", "--order-by=p50 desc", "--limit=1");
+      setTimeZone("UTC");
+      expect((await run(...args)).stdout.split("\n")).toEqual([
+        "30m                   EVENTS  P50  P99.9  DISTINCT",
+        "2026-11-22T11:00:00Z       1    1      1         1",
+        "",
+        "3 events in 2 groups, limited to 1.",
+        "Dates are in the time zone UTC.",
+        "",
+      ]);
+      expect((await run(...args, "--format=csv")).stdout.split("\r\n")).toEqual([
+        "\ufeff30m,count,p50,p99.9,distinct,missing,not_numbers,erased,complete,time_zone",
+        "2026-11-22T11:00:00Z,1,1,1,1,0,0,0,true,UTC",
+        "",
+      ]);
+      expect(JSON.parse((await run(...args, "--json")).stdout)).toMatchObject({
+        p50: "1",
+        "p99.9": "20",
+        distinct: 3,
+        percentileError: 0,
+        groupCount: 2,
+        groups: [{ count: 1, p50: "1", "p99.9": "1", distinct: 1 }],
+      });
+    });
+
+    test("the command says that percentiles are rounded", async () => {
+      const { code, stdout } = await run("source = /values number(data.v) > 0", "--percentile-of=data.v");
+      expect([code, stdout]).toEqual([
+        4,
+        expect.stringContaining("The percentiles are rounded, by at most 0.0"),
+      ]);
+    });
+
+    test("gathers a result that is too large for one message", async () => {
+      const { groups, groupCount } = await client.stats({
+        filter: 'source = /big time < "2026-11-20T00:00:40Z"',
+        by: ["id"],
+        latest: true,
+        orderBy: "key",
+        limit: 1_000,
+      });
+      const ids = await idsOf('source = /big time < "2026-11-20T00:00:40Z"');
+      expect([groupCount, ...groups.map(({ latest }) => latest!.id)]).toEqual([
+        ids.length,
+        ...ids.toSorted(),
+      ]);
+    });
+
     test("adds up only what a narrow token may read", async () => {
       const narrow = await weirOf().token({ scope: "events.read:other" });
       const weir = createWeirClient({ baseUrl: weirOf().baseUrl, token: narrow });
@@ -303,12 +353,20 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       await untilFree();
     });
 
-    test.each([{ group: ["type"] }, { by: "type" }, { sum: ["data.a"] }, { max: 1 }, { latest: "data.a" }])(
-      "rejects %j",
-      async (query) => {
-        await expect(client.stats(query as StatsQuery)).rejects.toThrow(TypeError);
-      },
-    );
+    test.each([
+      { group: ["type"] },
+      { by: "type" },
+      { sum: ["data.a"] },
+      { max: 1 },
+      { latest: "data.a" },
+      { percentiles: [] },
+      { percentiles: ["95"] },
+      { limit: 0 },
+      { limit: 1.5 },
+      { orderBy: ["count"] },
+    ])("rejects %j", async (query) => {
+      await expect(client.stats(query as StatsQuery)).rejects.toThrow(TypeError);
+    });
 
     test("the command prints a table, JSON or CSV, in which users' text stays text", async () => {
       const args = ["source = /refunds", "--since", SINCE, "--sum", "data.amount", "--by", "data.currency"];
@@ -356,6 +414,8 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       [["--since", "2026-02-30"], "That date does not exist."],
       [["--since", "yesterday"], "Use a date"],
       [["--by", "tags"], "several values"],
+      [["--percentile-of", "data.a", "--percentiles", "p95"], "Use numbers from 0 to 100"],
+      [["--order-by", "p95"], "p95"],
       [["--json", "--format", "csv"], "Use either"],
     ])("the command rejects %j", async (args, message) => {
       expect(await run(...args)).toEqual({
