@@ -66,12 +66,21 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "/ExportEvents",
     ),
     {
-      has: "weir stats",
+      has: "--distinct",
+      before: `weir publish --source /api --type api.request --ext tenant=acme --wait \\
+        --data '{"route": "/orders", "ms": 12, "user": "ann", "units": 3}'`,
       // Other pages publish orders without an amount.
       replace: { "--by data.currency": "--by data.currency || [ $? = 4 ]" },
       prints:
-        /^data\.currency +EVENTS +SUM[^]*^EUR +\d+ +\d[^]*^minute +EVENTS[^]*^subject +EVENTS.* LATEST +DATA/m,
+        /^data\.currency +EVENTS +SUM[^]*^EUR +\d+ +\d[^]*^\/orders +1 +12 +12 +12$[^]*^month +EVENTS +DISTINCT[^]*^subject +EVENTS.* LATEST +DATA/m,
     },
+    {
+      has: "november.json",
+      replace: { "2026-12-03T00:00:00Z": "now", "2026-11-01": "now-1h", "2026-12-01": "now" },
+      after: "cat november.json",
+      prints: /"complete":true.*"key":\["acme"\],"count":1,"sum":"3"/,
+    },
+    { has: "8080/v1/stats", prints: /"data\.route":"\/orders","count":1,"p50":12,[^]*"complete":true/ },
   ],
   "docs/guides/event-types.md": [
     { has: "types infer", after: "cat event-types/*", prints: /com\.acme\.invoice\.paid +1[^]*"required"/ },
