@@ -89,9 +89,15 @@ async function audit(options: Options): Promise<number> {
   try {
     if (options.acknowledgeLoss) {
       const acknowledged = await client.accounting.acknowledgeLoss({});
-      const { skippedRecords } = acknowledged;
+      const { skippedRecords, restore } = acknowledged;
       hasAcknowledged =
-        acknowledged.lossPeriods.length + acknowledged.indexLosses.length > 0 || skippedRecords > 0n;
+        acknowledged.lossPeriods.length + acknowledged.indexLosses.length > 0 ||
+        skippedRecords > 0n ||
+        restore;
+      if (restore)
+        process.stderr.write(
+          "Acknowledged the restore. Sums count as complete without any events that it has lost.\n",
+        );
       if (skippedRecords > 0n)
         process.stderr.write(
           `Acknowledged up to ${plural(skippedRecords, "skipped record")}. Sums without those events now count as complete.\n`,

@@ -25,6 +25,7 @@ import {
 import { acknowledgeSkips } from "#postgres/accounting/unacknowledged-skips.ts";
 import { conditionOf } from "#postgres/db/errors.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
+import { acknowledgeRestores } from "#postgres/restores/unacknowledged.ts";
 import { countKeptEvents } from "#postgres/retention/kept-events.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
@@ -68,8 +69,9 @@ export function createAccountingService(server: AccountingContext): ServiceImpl<
         const periods = await acknowledgeLossPeriods(server.adminDatabase, topic);
         const indexLosses = (await acknowledgeIndexLosses(server.adminDatabase.pool)).map(toIndexLossMessage);
         const skippedRecords = await acknowledgeSkips(server.adminDatabase);
+        const restore = await acknowledgeRestores(server.adminDatabase);
         const lossPeriods = periods.map((period) => toLossMessage(topic, period));
-        return { lossPeriods, indexLosses, skippedRecords };
+        return { lossPeriods, indexLosses, skippedRecords, restore };
       }),
     getStorage: (_request, { signal }) =>
       readStorage(server, signal).catch((error: unknown) => {

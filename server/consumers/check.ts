@@ -51,7 +51,7 @@ async function findSkipped(
   const skipped = await countSkippedRecords(sources.database, signal);
   if (skipped === 0n) return [];
   const sentences = [
-    `Records were neither stored nor delivered: up to ${skipped.toLocaleString("en")}.`,
+    `Some records of the event log were neither stored nor delivered: up to ${skipped.toLocaleString("en")}.`,
     "No sum is complete until you store them or acknowledge the skip.",
   ];
   const actions: Action[] = [];

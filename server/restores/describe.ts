@@ -1,5 +1,6 @@
 import { type Database } from "#postgres/db/pool.ts";
 import { findHold, type Hold } from "#postgres/restores/hold.ts";
+import { hasUnacknowledgedRestore } from "#postgres/restores/unacknowledged.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { type StatusFinding } from "../status/finding.ts";
@@ -22,10 +23,24 @@ export const HOW_TO_RELEASE: Pick<StatusFinding, "remedy" | "actions"> = {
   actions: [{ purpose: "To end the hold afterwards", command: weirCommand("restore --release") }],
 };
 
-/** Reports the hold to `weir status` and the console. */
+/** Says what a restore of the event log means for sums. */
+export const EVENTS_TO_RESEND: string =
+  "The events that were accepted after the backup are missing until their producers send them again, so no sum is complete.";
+
+const RESEND_NOTE: StatusFinding = {
+  code: "RESTORE_UNACKNOWLEDGED",
+  status: "note",
+  resource: "",
+  title: "A restore may have lost events",
+  message: EVENTS_TO_RESEND,
+  remedy: "Have the producers without an outbox send them again.",
+  actions: [{ purpose: "When they have", command: weirCommand("audit --acknowledge-loss") }],
+};
+
+/** Reports the hold to `weir status` and the console, and afterwards the events that the restore may have lost. */
 export async function checkHold(database: Database): Promise<StatusFinding[]> {
   const hold = await findHold(database.pool);
-  if (hold === undefined) return [];
+  if (hold === undefined) return (await hasUnacknowledgedRestore(database)) ? [RESEND_NOTE] : [];
   return [
     {
       code: "RESTORE_HOLD",

@@ -25,7 +25,7 @@ import { OperatorError } from "#runtime/service.ts";
 
 import { formatErasureName } from "../erasures/mappers.ts";
 import { confirmRestore, type RestoreRequest } from "./confirm.ts";
-import { describeHold, formatTime } from "./describe.ts";
+import { describeHold, EVENTS_TO_RESEND, formatTime } from "./describe.ts";
 import { resendAfterRestore, warnBeforeStarting, type RestoreOutboxes, warnOfOutboxes } from "./outboxes.ts";
 
 const command = (args: string): string => `\`${weirCommand(args)}\``;
@@ -161,7 +161,15 @@ export async function releaseRestored(db: Database): Promise<string> {
     const late = await warnOfLateChanges(tx, hold);
     const released = "The hold has ended. API keys, tenants' access, webhooks, pulls and retention resume.";
     const noList = `${NO_LIST} If you have not done so, run ${command("erasures apply FILE --yes")} now.`;
-    return [released, ...(hold.hasErasedList ? [] : [noList]), ...warnOfOutboxes(hold), ...late].join("\n\n");
+    const resend = `${EVENTS_TO_RESEND} When they have, run ${command("audit --acknowledge-loss")}.`;
+    const mayLackEvents = hold.resendSince !== null && hold.acknowledgedAt === null;
+    return [
+      released,
+      ...(mayLackEvents ? [resend] : []),
+      ...(hold.hasErasedList ? [] : [noList]),
+      ...warnOfOutboxes(hold),
+      ...late,
+    ].join("\n\n");
   });
 }
 

@@ -321,7 +321,7 @@ test.each([
   expect(await readCompleteness(weir)).toMatchObject({ complete: true });
 });
 
-test("a sum is incomplete during the hold, but not because of an outbox that is no longer configured", async () => {
+test("a sum is incomplete from a restore until its loss is acknowledged, but not because of an outbox that is no longer configured", async () => {
   await startWorkerOnce();
   await db.pool.query(
     "insert into admin.outbox_check (outbox, checked_until, lost_at) values ('gone', now(), now())",
@@ -329,7 +329,10 @@ test("a sum is incomplete during the hold, but not because of an outbox that is 
   expect(await readCompleteness(weir)).toMatchObject({ complete: true });
   await restore();
   expect(await readCompleteness(weir)).toMatchObject({ complete: false, mayBeLost: true });
-  await releaseRestored(db);
+  expect(await releaseRestored(db)).toContain("audit --acknowledge-loss");
+  expect(await readCompleteness(weir)).toMatchObject({ complete: false, mayBeLost: true });
+  expect((await cli("status")).stdout).toMatch(/no sum is complete[^]*audit --acknowledge-loss/);
+  expect((await cli("audit", "--acknowledge-loss")).stderr).toContain("Acknowledged the restore.");
   expect(await readCompleteness(weir)).toMatchObject({ complete: true });
 });
 

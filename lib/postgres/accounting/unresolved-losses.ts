@@ -1,9 +1,7 @@
-import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
-
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { IS_HELD } from "../restores/hold.ts";
+import { HAS_UNACKNOWLEDGED_RESTORE } from "../restores/unacknowledged.ts";
 import { UNACKNOWLEDGED_RECORDS } from "./unacknowledged-skips.ts";
 
 /** Where an installation's events come from. */
@@ -14,12 +12,11 @@ export interface EventSources {
   readonly outboxes: readonly string[];
 }
 
-// A restore takes a log in PostgreSQL back to the backup, so its newest events are missing until they are sent again.
 const HAS_LOSS = `
 select ${UNACKNOWLEDGED_RECORDS} > 0
   or exists (select from consumer.loss_period where topic = $1 and acknowledged_at is null)
   or exists (select from admin.outbox_check where lost_at is not null and outbox = any($2::text[]))
-  or ($1 = '${POSTGRES_TOPICS.events}' and ${IS_HELD}) as "hasLoss"`;
+  or ${HAS_UNACKNOWLEDGED_RESTORE} as "hasLoss"`;
 
 /** Whether accepted events may never have been stored, or went missing in a restore, and nobody has dealt with that. */
 export async function hasUnresolvedLoss(

@@ -24,6 +24,8 @@ export async function noteOutboxes(tx: Tx, { id }: Hold, outboxes: readonly stri
     .update(restores)
     .set({
       resendSince: sql`coalesce(${restores.resendSince}, ${BEFORE_BACKUP})`,
+      // A backup that was taken during an earlier hold has that hold's acknowledgement.
+      acknowledgedAt: null,
       outboxes: sql`${added}::jsonb || ${restores.outboxes}`,
     })
     .where(eq(restores.id, id))

@@ -319,7 +319,8 @@ CREATE TABLE admin.restore (
     resend_since timestamp with time zone,
     outboxes jsonb DEFAULT '{}'::jsonb NOT NULL,
     last_stored_at timestamp with time zone,
-    storing_since timestamp with time zone
+    storing_since timestamp with time zone,
+    acknowledged_at timestamp with time zone
 );
 COMMENT ON TABLE admin.restore IS 'Each hold that `weir restore` has placed. It lasts while released_at is null. Rows are kept forever.';
 COMMENT ON COLUMN admin.restore.erasure IS 'The erasure of the last list that was given. Null if there was none, or it was empty.';
@@ -327,6 +328,7 @@ COMMENT ON COLUMN admin.restore.resend_since IS 'The backup may lack the outbox 
 COMMENT ON COLUMN admin.restore.outboxes IS 'For the id of each outbox, whether those entries have been made pending again.';
 COMMENT ON COLUMN admin.restore.last_stored_at IS 'When a checkpoint of the backup last changed, or the oldest accept time that was read during the hold, if that is earlier. Null if the backup has no checkpoint.';
 COMMENT ON COLUMN admin.restore.storing_since IS 'When a worker first set out to store events during the hold.';
+COMMENT ON COLUMN admin.restore.acknowledged_at IS 'When an operator confirmed that the events since the backup were sent again, or stay lost. It matters only if resend_since is set.';
 
 ALTER TABLE admin.restore ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME admin.restore_id_seq

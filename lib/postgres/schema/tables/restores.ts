@@ -19,6 +19,8 @@ export const restores = pgSchema("admin").table("restore", {
   lastStoredAt: timestampMicros("last_stored_at"),
   /** When a worker first set out to store events during the hold. */
   storingSince: timestampMicros("storing_since"),
+  /** When an operator confirmed that the events since the backup were sent again, or stay lost. */
+  acknowledgedAt: timestampMicros("acknowledged_at"),
 });
 
 /** How far each outbox has been compared with the event log. */
