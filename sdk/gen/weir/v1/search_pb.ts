@@ -2117,8 +2117,8 @@ export const SearchService: GenService<{
    * result, and a call that fails or is cancelled has none. If the request has a `limit`, the first groups may come in
    * messages before the result. Check the result's `complete` before you rely on it.
    *
-   * If the caller may read every event, the call first waits up to five seconds until the events that were accepted
-   * before it are stored. An event that is stored during the call may or may not be counted, but never twice.
+   * The call first waits up to five seconds until the events that were accepted before it are stored. An event that
+   * is stored during the call may or may not be counted, but never twice.
    *
    * Errors:
    * - INVALID_ARGUMENT if the filter is invalid (INVALID_FILTER), or another field of the request is
