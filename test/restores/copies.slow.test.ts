@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { isCopy } from "#postgres/restores/copies.ts";
 
-import { startCluster } from "../postgres-log/failover/cluster.ts";
+import { startCluster } from "../support/postgres/cluster.ts";
 import { type Run, startCommand } from "../support/cli/command.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import {

@@ -5,7 +5,7 @@ import { OnLag } from "#gen/weir/v1/tail_pb.ts";
 import { runCli, readStatus } from "../../support/cli/status.ts";
 import { rejectionOf } from "../../support/server/clients.ts";
 import { openTail } from "../../support/server/tailing.ts";
-import { PATIENT, startCluster } from "./cluster.ts";
+import { PATIENT, startCluster } from "../../support/postgres/cluster.ts";
 import { countLosses, from, idsOf, named, nextNews, OURS, startNode } from "./fixture.ts";
 
 const [KEPT, LOST, LATER] = [named("kept", 2), named("lost", 5), named("later", 7)];

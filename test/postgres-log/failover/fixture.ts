@@ -7,7 +7,7 @@ import { type Clients, createClients } from "../../support/server/clients.ts";
 import { sketch, toMessage } from "../../support/server/events.ts";
 import { type OpenTail, type TailRequest } from "../../support/server/tailing.ts";
 import { startWeir, type Weir, type WeirOptions } from "../../support/weir.ts";
-import { type Cluster, PATIENT } from "./cluster.ts";
+import { type Cluster, PATIENT } from "../../support/postgres/cluster.ts";
 
 /** Leaves out Weir's own alerts. */
 export const OURS = 'source = "/test/server"';

@@ -5,7 +5,7 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { runCli } from "../../support/cli/status.ts";
 import { queryOnce } from "../../support/postgres/query.ts";
 import { openTail } from "../../support/server/tailing.ts";
-import { PATIENT, startCluster } from "./cluster.ts";
+import { PATIENT, startCluster } from "../../support/postgres/cluster.ts";
 import { countLosses, from, idsOf, named, OURS, startNode } from "./fixture.ts";
 
 test("a restart, a crash and a switchover under load raise nothing, and tails get every event once", async () => {

@@ -8,9 +8,9 @@ import { vi } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
 
-import { createServiceFolder, type LocalPostgres, startLocalPostgres } from "../../support/local-services.ts";
-import { silentLogger } from "../../support/logger.ts";
-import { queryOnce } from "../../support/postgres/query.ts";
+import { createServiceFolder, type LocalPostgres, startLocalPostgres } from "../local-services.ts";
+import { silentLogger } from "../logger.ts";
+import { queryOnce } from "./query.ts";
 
 export const PATIENT = { timeout: 60_000, interval: 250 };
 // The settings keep the WAL for a standby that is cut off, and let it reconnect quickly.
