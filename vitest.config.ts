@@ -18,9 +18,9 @@ const RUN_ALONE = filesOf("release").filter((file) =>
   /^test\/(faults\/|deliveries\/small-server|upgrade\/programs\/)/.test(file),
 );
 
-/** These slow files replace global state, or kill servers whose clients may go on reconnecting, so each gets a new process. */
+/** These slow files replace global state, measure the heap, or kill servers whose clients may go on reconnecting, so each gets a new process. */
 const ISOLATED = filesOf("slow").filter((file) =>
-  /^test\/(faults|sdk|telemetry|upgrade)\/|outage|failover|frozen|network-cut/.test(file),
+  /^test\/(faults|sdk|telemetry|upgrade)\/|outage|failover|frozen|network-cut|-heap\./.test(file),
 );
 
 const noKafka = whyNoKafka();
