@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { blocksOf } from "../../support/markdown.ts";
+import { openPool } from "../../support/postgres/query.ts";
 import { sketch } from "../../support/server/events.ts";
 import { type Installation, startInstallation } from "../../support/server/tenant-installation.ts";
 import { loadReference, type Reference, type Reply } from "../openapi/reference.ts";
@@ -22,7 +23,10 @@ function request(minutes: number, data: string, more: Record<string, string> = {
 }
 
 beforeAll(async () => {
-  site = await startInstallation(["api.request", "large"], { WEIR_SEARCH_EXPORTS: "1" });
+  site = await startInstallation(["api.request", "large"], {
+    WEIR_SEARCH_EXPORTS: "1",
+    WEIR_SEARCH_QUEUE_WAIT: "1s",
+  });
   reference = await loadReference(site.weir.baseUrl);
   token = await site.weir.token({ scope: "events.read" });
   await site.publish(
@@ -240,12 +244,17 @@ describe("as a call of AggregateEvents", () => {
       rows: { id: string; latest: { data: string } }[];
     };
     expect(rows.map(({ id, latest }) => [id, latest.data.length])).toEqual(ids.map((id) => [id, 900_000]));
+  });
 
-    // A viewer token may have one call at a time.
+  test("a viewer token may have one call at a time", { tags: "slow" }, async () => {
     const viewer = await viewerToken();
-    const ofViewer = await fetch(`${site.weir.baseUrl}/v1/stats?${query}&limit=100`, bearer(viewer));
-    expect([ofViewer.status, (await get("", viewer)).status]).toEqual([200, 429]);
-    await ofViewer.body!.cancel();
+    await using pool = openPool(site.weir.databaseUrl, 1);
+    const blocker = await pool.connect();
+    await blocker.query("begin; lock table events.event");
+    const calls = [get("", viewer), get("", viewer)];
+    const first = await Promise.race(calls).finally(() => blocker.release(true));
+    await Promise.all(calls);
+    expect(first).toMatchObject({ status: 429 });
   });
 
   // It comes last, because it locks the tenant out.
