@@ -248,7 +248,7 @@ describe("a tenant token", () => {
     expect(await answer(readOnly, method, {})).toContain("TOKEN_READ_ONLY");
   });
 
-  test("gets no more from any HTTP route than a request without a token", async () => {
+  test("gets no more from any HTTP route than a request without a token, apart from its statistics", async () => {
     const paths = globSync(join(ROOT, "server/**/*.ts"), { exclude: (file) => file.endsWith(".test.ts") })
       .flatMap((file) => [...readFileSync(file, "utf8").matchAll(/\bpath: "(\/[^"]*)"/g)])
       .map(([, path]) => path!);
@@ -258,8 +258,11 @@ describe("a tenant token", () => {
         const send = (headers = {}) => fetch(weir.baseUrl + path, { method, headers, redirect: "manual" });
         const { status } = await send();
         const response = await send({ authorization: `Bearer ${a.token}` });
-        expect([path, response.status]).toEqual([path, status === 401 ? 403 : status]);
-        if (status === 401) denied.push(`${path} ${(await httpRejectionOf(response)).reason}`);
+        // This route calls AggregateEvents, which is open to tenants. stats-route.test.ts checks what it counts for them.
+        const withToken = path === "/v1/stats" ? 200 : 403;
+        expect([path, response.status]).toEqual([path, status === 401 ? withToken : status]);
+        if (response.status === 403 && status === 401)
+          denied.push(`${path} ${(await httpRejectionOf(response)).reason}`);
       }
     }
     expect(denied).toContain("/v1/events TENANT_TOKEN_DENIED");

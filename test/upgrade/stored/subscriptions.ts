@@ -49,6 +49,8 @@ export function readSubscriptions(api: Api, ...names: readonly string[]): Promis
     names.map(async (parent) => {
       const { subscription } = await subscriptions.getSubscription({ name: parent });
       const { health, condition: _, ...stored } = subscription!;
+      // The field is optional, and "A webhook's `secret_url` is optional" is a listed break. Leaving it out means false.
+      if (stored.destination.case === "webhook") stored.destination.value.secretUrl ??= false;
       const listed = (await deliveries.listDeliveries({ parent })).deliveries;
       return {
         stored,
