@@ -2,6 +2,7 @@ import { useMemo } from "react";
 
 import {
   NO_VALUE,
+  PERIOD_MS,
   TIME_UNITS,
   type TimeUnit,
   titleOf,
@@ -13,19 +14,6 @@ import { setParams, useParams } from "../lib/url-state.ts";
 import { Chart, type ChartData, Legend } from "../ui/chart.tsx";
 import { Segmented } from "../ui/forms/fields.tsx";
 
-const MINUTE_MS = 60_000;
-const DAY_MS = 86_400_000;
-const INTERVAL_MS: Readonly<Record<TimeUnit, number>> = {
-  minute: MINUTE_MS,
-  "5m": 5 * MINUTE_MS,
-  "10m": 10 * MINUTE_MS,
-  "15m": 15 * MINUTE_MS,
-  "30m": 30 * MINUTE_MS,
-  hour: 60 * MINUTE_MS,
-  day: DAY_MS,
-  week: 7 * DAY_MS,
-  month: 30 * DAY_MS,
-};
 /** The number of tokens from --chart-type-0 on. */
 const MAX_SERIES = 6;
 
@@ -73,9 +61,9 @@ function toChart(
   unit: TimeUnit,
   value: Value,
 ): { readonly data: ChartData; readonly timeZone: string; readonly seriesCount: number } {
-  const intervalMs = INTERVAL_MS[unit];
+  const intervalMs = PERIOD_MS[unit];
   // Date.parse reads a date or a month in UTC, so a chart in UTC labels it as the result does.
-  const chartZone = intervalMs >= DAY_MS ? "UTC" : timeZone!;
+  const chartZone = intervalMs >= PERIOD_MS.day ? "UTC" : timeZone!;
   const timeOf = ({ key }: StatsGroup): number => Date.parse(key[by.indexOf(unit)]!);
   const starts = [...new Set(groups.map(timeOf))].toSorted((a, b) => a - b);
   // An empty period follows each run of periods, so that no line is drawn across a time without events.

@@ -6,6 +6,22 @@ export const TIME_UNITS = ["minute", "5m", "10m", "15m", "30m", "hour", "day", "
 /** One of {@link TIME_UNITS}. */
 export type TimeUnit = (typeof TIME_UNITS)[number];
 
+const MINUTE_MS = 60_000;
+const DAY_MS = 86_400_000;
+
+/** The usual length of each period. A month's length varies, and a change of the clock alters any period that contains it. */
+export const PERIOD_MS: Readonly<Record<TimeUnit, number>> = {
+  minute: MINUTE_MS,
+  "5m": 5 * MINUTE_MS,
+  "10m": 10 * MINUTE_MS,
+  "15m": 15 * MINUTE_MS,
+  "30m": 30 * MINUTE_MS,
+  hour: 60 * MINUTE_MS,
+  day: DAY_MS,
+  week: 7 * DAY_MS,
+  month: 30 * DAY_MS,
+};
+
 /** What can be computed from a field's numbers. */
 export const MEASURES = ["sum", "avg", "min", "max"] as const;
 

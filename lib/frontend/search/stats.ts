@@ -11,7 +11,7 @@ import { type PlainEvent, type Stats, type StatsQuery } from "#sdk/index.ts";
 import { type StatsTotals } from "#sdk/stats/types.ts";
 import { plural } from "../amounts.ts";
 
-export { TIME_UNITS, type TimeUnit } from "#core/aggregate/names.ts";
+export { PERIOD_MS, TIME_UNITS, type TimeUnit } from "#core/aggregate/names.ts";
 
 /** How a group without a value is shown. */
 export const NO_VALUE = "(none)";
