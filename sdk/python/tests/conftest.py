@@ -73,7 +73,11 @@ class ProxyHandler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         method = self.path.rpartition("/")[2]
-        body = self.rfile.read(int(self.headers["content-length"]))
+        length = int(self.headers["content-length"])
+        body = self.rfile.read(length)
+        # A consumer that stops can cancel a request between its headers and its body.
+        if len(body) < length:
+            return
         self.server.requests[method].append(body)
         self.server.last_headers = self.server.headers[body] = self.headers
         faults = self.server.faults[method]
