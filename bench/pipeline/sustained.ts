@@ -63,6 +63,7 @@ export async function run(args: readonly string[]): Promise<void> {
       ...VERSION_OPTIONS,
       also: { type: "string" },
       events: { type: "string", default: "100000" },
+      rate: { type: "string" },
       subscriptions: { type: "string", default: "1" },
       kafka: { type: "boolean", default: false },
       far: { type: "boolean", default: false },
@@ -70,6 +71,7 @@ export async function run(args: readonly string[]): Promise<void> {
     },
   });
   const count = LEAD_IN_BATCHES + Math.ceil(positive(values, "events") / BATCH_EVENTS);
+  const maxRate = values.rate === undefined ? Infinity : positive({ rate: values.rate }, "rate");
   const webhooks = { prefix: "customer", count: positive(values, "subscriptions") };
   const batches = createBatches(count)(count);
   const options = { databaseDelayMs: DELAYS_MS[values.far ? "far" : "near"], isPooled: values.pgbouncer };
@@ -79,7 +81,7 @@ export async function run(args: readonly string[]): Promise<void> {
     await using weir = await install(version, broker, { WEIR_SECRET_KEYS: SECRET_KEY }, options);
     await createCustomerWebhooks(weir, { ...webhooks, url: receiver.url("fast") });
     await using services = await startServices(version, weir, { origin: "publish", subscription: "timed" });
-    return await measure(weir, services, batches);
+    return await measure(weir, services, batches, maxRate);
   });
   const notWorse = { atMost: 1.1 };
   results.print("stored and summarised", "events/s", { atLeast: 0.95 }, ({ rate }) => rate);
@@ -94,6 +96,7 @@ async function measure(
   weir: Installation,
   services: Services,
   batches: readonly Uint8Array[],
+  maxRate: number,
 ): Promise<Result> {
   const history: Progress[] = [];
   let sent = 0;
@@ -111,9 +114,11 @@ async function measure(
     return sent - stored < MAX_UNSTORED && sent - summarised < MAX_UNSUMMARISED;
   }
 
-  async function* throttled(bodies: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
-    for (const body of bodies) {
-      await poll(async () => hasRoom(), POLL_MS / 10);
+  async function* throttled(bodies: readonly Uint8Array[], rate: number): AsyncGenerator<Uint8Array> {
+    const began = performance.now();
+    for (const [index, body] of bodies.entries()) {
+      const dueAt = began + (1_000 * index * BATCH_EVENTS) / rate;
+      await poll(async () => hasRoom() && performance.now() >= dueAt, POLL_MS / 10);
       sent += BATCH_EVENTS;
       yield body;
     }
@@ -121,13 +126,13 @@ async function measure(
 
   await using pool = openPool(weir.databaseUrl, 1);
   const watching = repeat(POLL_MS, async () => history.push(await readProgress(weir)));
-  await postBatches(weir, throttled(batches.slice(0, LEAD_IN_BATCHES)));
+  await postBatches(weir, throttled(batches.slice(0, LEAD_IN_BATCHES), Infinity));
   const firstMeasured = history.length;
   const [searches, latencies, erasureWaits] = await Promise.all([
     measureSearches(weir, () => isSending, SEARCH_PAUSE_MS),
     repeat(0, async () => (await services.send({ ...PUBLISHED, seed: sent })).latencies),
     repeat(ERASURE_PAUSE_MS, () => timed(1, () => pool.query(ERASURE_LOCKS))),
-    postBatches(weir, throttled(batches.slice(LEAD_IN_BATCHES))).finally(() => (isSending = false)),
+    postBatches(weir, throttled(batches.slice(LEAD_IN_BATCHES), maxRate)).finally(() => (isSending = false)),
     watching,
   ]);
   const measured = history.slice(firstMeasured);
