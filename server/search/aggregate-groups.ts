@@ -3,7 +3,6 @@ import { create, toBinary, type UnknownField } from "@bufbuild/protobuf";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { NullValue, type Value, ValueSchema } from "@bufbuild/protobuf/wkt";
 import { type Aggregation } from "#core/aggregate/aggregation.ts";
-import { type Group } from "#core/aggregate/group.ts";
 import { checkLimit } from "#core/aggregate/limits.ts";
 import { describeGroup, type Totals } from "#core/aggregate/result.ts";
 import { type StoredEvent } from "#core/event.ts";
@@ -47,7 +46,7 @@ const CHUNK = { groups: 256, bytes: 1024 * 1024 };
  */
 export async function* toChunks(
   aggregation: Aggregation,
-  groups: readonly Group[],
+  groups: readonly number[],
   context: GroupsContext,
 ): AsyncGenerator<Chunk> {
   let size = CHUNK.groups;
@@ -71,7 +70,7 @@ export async function* toChunks(
 /** Returns undefined as soon as the groups turn out to be too large for one chunk. */
 async function toChunk(
   aggregation: Aggregation,
-  groups: readonly Group[],
+  groups: readonly number[],
   { eventsAt, viewer, json, work, signal }: GroupsContext,
 ): Promise<Chunk | undefined> {
   const messages: AggregateGroup[] = [];
@@ -94,7 +93,7 @@ async function toChunk(
   if (isTooLarge()) return undefined;
   if (!aggregation.plan.latest) return { groups: messages, bytes };
 
-  const cursors = groups.map(({ latest }) => latest);
+  const cursors = groups.map((group) => aggregation.groups.latestOf(group));
   const indexesAt = Map.groupBy(cursors.keys(), (index) => textOf(cursors[index]!));
   for await (const events of eventsAt(cursors)) {
     await forEachInTurns(events, signal, (stored) => {
@@ -102,9 +101,7 @@ async function toChunk(
       // Events of different logs can share a cursor, and an erasure can have moved the event to another group.
       const index = indexesAt
         .get(textOf(cursorOf(stored)))
-        ?.find((each) =>
-          groups[each]!.keyIds.every((id, level) => aggregation.keys[level]!.isKeyOf(id, event)),
-        );
+        ?.find((each) => aggregation.isInGroup(event, groups[each]!));
       if (index === undefined) return;
       const latest = shownTo(viewer, toEventMessage(viewOf(stored), json));
       bytes += toBinary(EventSchema, latest).byteLength;

@@ -84,7 +84,7 @@ export function testAggregates(subject: StoreUnderTest): void {
   const groupsOf = (aggregation: Aggregation) =>
     sortedGroups(aggregation).map((group) => [
       describeGroup(aggregation, group),
-      aggregation.plan.latest && group.latest,
+      aggregation.plan.latest && aggregation.groups.latestOf(group),
     ]);
 
   async function expectAsEvaluated(query: AggregateQuery): Promise<void> {
@@ -160,7 +160,7 @@ export function testAggregates(subject: StoreUnderTest): void {
   test("only the keys of visible events count towards the limits", async () => {
     const request = { groupBy: ["data.secret"] };
     await expect(aggregate(queryOf("", request))).rejects.toMatchObject({ reason: "GROUP_KEYS_TOO_LONG" });
-    expect((await aggregate(queryOf("", request, limitedToTypes(["sent"])))).groups).toHaveLength(3);
+    expect((await aggregate(queryOf("", request, limitedToTypes(["sent"])))).groups.size).toBe(3);
   });
 
   test("an aborted aggregation rejects with the reason", async () => {

@@ -225,7 +225,7 @@ test("columns give the same groups and latest events as whole events", () => {
   expect(resultOf(whole)).toMatchObject({ count: 6, sum: "2.75", missing: 1, notNumbers: 1, erased: 1 });
   expect(resultOf(columns)).toEqual(resultOf(whole));
   for (const each of [whole, columns])
-    expect(sortedGroups(each).map(({ latest }) => latest.offset)).toEqual([9n, 4n, 8n, 5n]);
+    expect(sortedGroups(each).map((group) => each.groups.latestOf(group).offset)).toEqual([9n, 4n, 8n, 5n]);
 });
 
 test("rejects more groups, or longer values, than it can keep", () => {

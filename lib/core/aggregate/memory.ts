@@ -26,8 +26,11 @@ type NumberArray = Uint8Array<ArrayBuffer> | Int32Array<ArrayBuffer> | Float64Ar
 
 /** Returns a longer array that begins with the same numbers, and frees the old one. */
 export function grown<T extends NumberArray>(array: T, length: number): T {
-  const Type = array.constructor as new (buffer: ArrayBuffer) => T;
-  return new Type(array.buffer.transfer(length * array.BYTES_PER_ELEMENT));
+  // `transfer` would write zeros to the new part, and so take its memory before it is used.
+  const longer = new (array.constructor as new (length: number) => T)(length);
+  longer.set(array);
+  free(array);
+  return longer;
 }
 
 /** Empties arrays, and frees their memory at once. The garbage collector might leave it until after the next call. */

@@ -1,8 +1,15 @@
-import { compareDecimals, type Decimal, decimalOf, plainLength } from "../filter/decimal.ts";
+import { compareDecimals, type Decimal, decimalOf } from "../filter/decimal.ts";
 import { type JsonNode } from "../filter/examine.ts";
 import { numberOf } from "../filter/nodes.ts";
+import { type Batch, GAP, type ValueColumn } from "./columns.ts";
 import { asDecimal } from "./fields.ts";
-import { type Memory } from "./memory.ts";
+import { LongNumbers } from "./long-numbers.ts";
+import { grown, type Memory } from "./memory.ts";
+import { type Measure } from "./names.ts";
+
+// Adds up one field exactly, for all groups. A short number is added as a scaled integer in a double: 19.9 and 0.1 are 199
+// and 1 units with one decimal place. If 0.25 follows, the 200 units move to the group's `LongNumbers`, and the double
+// starts again with 25 units and two places. The same happens before the double would lose a digit.
 
 /** Scaled integers are below this, because doubles keep decimals of up to 15 digits distinct and in order. */
 export const MAX_UNITS = 1e15;
@@ -10,10 +17,19 @@ export const MAX_UNITS = 1e15;
 export const POWERS: readonly number[] = Array.from({ length: 10 }, (_, places) => Number(`1e${places}`));
 const MAX_PARTIAL_SUM = Number.MAX_SAFE_INTEGER - MAX_UNITS;
 const AVERAGE_DIGITS = 20;
-/** The memory of a sum, a minimum and a maximum that are not short. */
-const BIG_BYTES = { fixed: 200, perDigit: 3 };
 /** A number of at most 15 digits, which a double holds exactly enough to print it back. */
 const SHORT_NUMBER = /^(?=.{1,15}$)-?(?:0|[1-9]\d*)(?:\.\d+)?$/;
+
+/** The cells of a group. The count includes its long numbers, but the minimum and maximum do not. */
+const COUNT = 0;
+const UNITS = 1;
+const PLACES = 2;
+const MIN = 3;
+const MAX = 4;
+const CELLS = 5;
+
+/** The rows of a batch that have a scaled integer. All aggregations share this array, because adding never pauses. */
+let scaledRows = new Int32Array(0);
 
 /** The fewest decimal places, at least `from`, that make a payload's number an integer below {@link MAX_UNITS}; or -1. */
 export function placesOf(number: number, from: number): number {
@@ -25,122 +41,155 @@ export function placesOf(number: number, from: number): number {
   return -1;
 }
 
-/** The powers of ten so far, by exponent. The limits on a number's length and exponent keep them below 2 MiB. */
-const BIG_POWERS = new Map<number, bigint>();
-
-/** After one number with a thousand decimal places, every later addition to that sum needs such a power, which is slow to compute. */
-function powerOfTen(exponent: number): bigint {
-  return BIG_POWERS.getOrInsertComputed(exponent, () => 10n ** BigInt(exponent));
-}
-
-/** The totals of one or more scaled integers. Each is below {@link MAX_UNITS}, whatever its sign. */
-export type Subtotal = Readonly<Record<"count" | "sum" | "min" | "max", number>>;
-
-/** Accumulates the numbers of one field exactly. Short numbers are added as doubles, and the others as big integers. */
+/** The count, sum, minimum and maximum of one field's numbers, by the index of a group. */
 export class Numbers {
-  #count = 0;
-  /** The sum is `#units` × 10^-`#places` + `#bigUnits` × 10^-`#bigPlaces`. */
-  #units = 0;
-  #places = 0;
-  #bigUnits = 0n;
-  #bigPlaces = 0;
-  #min = Infinity;
-  #max = -Infinity;
-  #bigMin: Decimal | undefined;
-  #bigMax: Decimal | undefined;
-  /** What was added to the aggregation's memory for those four. */
-  #bigBytes = 0;
+  readonly #memory: Memory;
+  #cells = new Float64Array(0);
+  /** Only for the groups that need one. */
+  readonly #long = new Map<number, LongNumbers>();
 
-  /** Adds a value as `number()` reads it in a filter. Returns false if it is no number. */
-  add(node: JsonNode, memory: Memory): boolean {
+  constructor(memory: Memory) {
+    this.#memory = memory;
+  }
+
+  /** Makes room for this many groups. */
+  grow(groups: number): void {
+    const { length } = this.#cells;
+    this.#memory.add((groups * CELLS - length) * Float64Array.BYTES_PER_ELEMENT);
+    this.#cells = grown(this.#cells, groups * CELLS);
+    for (let start = length; start < this.#cells.length; start += CELLS) {
+      this.#cells[start + MIN] = Infinity;
+      this.#cells[start + MAX] = -Infinity;
+    }
+  }
+
+  /** Adds a value as `number()` reads it in a filter, and returns its {@link GAP} bits. */
+  add(group: number, node: JsonNode | undefined): number {
+    if (node === undefined) return GAP.missing;
     const value = typeof node === "string" && SHORT_NUMBER.test(node) ? Number(node) : node;
-    const places = typeof value === "number" ? placesOf(value, this.#places) : -1;
+    const places = typeof value === "number" ? placesOf(value, this.#cells[group * CELLS + PLACES]!) : -1;
     if (places >= 0) {
-      const sum = Math.round((value as number) * POWERS[places]!);
-      this.addScaled({ count: 1, sum, min: sum, max: sum }, places);
-      return true;
+      this.#addScaled(group, Math.round((value as number) * POWERS[places]!), places);
+      return 0;
     }
     // Both readers limit the exponent.
     const number = typeof value === "string" ? numberOf(value) : asDecimal(value);
-    if (number === undefined) return false;
-    const bytes = BIG_BYTES.fixed + BIG_BYTES.perDigit * plainLength(number);
-    if (bytes > this.#bigBytes) {
-      memory.add(bytes - this.#bigBytes);
-      this.#bigBytes = bytes;
+    if (number === undefined) return GAP.notNumber;
+    this.#cells[group * CELLS + COUNT]! += 1;
+    this.#longOf(group).add(number);
+    return 0;
+  }
+
+  /** Adds the values of a batch's rows, and marks their gaps. */
+  addColumn(batch: Batch, column: ValueColumn): void {
+    const { rows, indexes, gaps } = batch;
+    const { units, places = 0 } = column;
+    if (units !== undefined && this.#addScaledRows(batch, units, places)) return;
+    for (let at = 0; at < rows.length; at += 1) {
+      const row = rows[at]!;
+      const isLeft = units === undefined || units[row] === Infinity;
+      if (isLeft && gaps[at]! < GAP.erased) gaps[at]! |= this.add(indexes[at]!, column.valueAt(row));
     }
-    this.#count += 1;
-    const units = BigInt(number.digits);
-    this.#addBig(number.isNegative ? -units : units, number.digits.length - number.exponent);
-    this.#widen(number);
-    return true;
   }
 
-  /** Adds some numbers that were multiplied by `POWERS[places]`. */
-  addScaled({ count, sum, min, max }: Subtotal, places: number): void {
-    if (places !== this.#places || Math.abs(this.#units) > MAX_PARTIAL_SUM) this.#carry(places);
-    this.#count += count;
-    this.#units += sum;
-    this.#min = Math.min(this.#min, min / POWERS[places]!);
-    this.#max = Math.max(this.#max, max / POWERS[places]!);
+  /** Adds all the numbers of one group to another. */
+  merge(into: number, from: number): void {
+    const cells = this.#cells;
+    const target = into * CELLS;
+    const source = from * CELLS;
+    cells[target + COUNT]! += cells[source + COUNT]!;
+    cells[target + MIN] = Math.min(cells[target + MIN]!, cells[source + MIN]!);
+    cells[target + MAX] = Math.max(cells[target + MAX]!, cells[source + MAX]!);
+    this.#longOf(into).addToSum(BigInt(cells[source + UNITS]!), cells[source + PLACES]!);
+    const long = this.#long.get(from);
+    if (long !== undefined) this.#longOf(into).merge(long);
   }
 
-  /** Adds all the numbers of another accumulator. */
-  merge(other: Numbers): void {
-    other.#carry(other.#places);
-    this.#count += other.#count;
-    this.#addBig(other.#bigUnits, other.#bigPlaces);
-    this.#min = Math.min(this.#min, other.#min);
-    this.#max = Math.max(this.#max, other.#max);
-    for (const number of [other.#bigMin, other.#bigMax]) if (number !== undefined) this.#widen(number);
+  /** If the group has no numbers, its sum is 0 and the other measures are undefined. */
+  measureOf(group: number, measure: Measure): Decimal | undefined {
+    if (measure === "sum") return this.#sumOf(group);
+    const start = group * CELLS;
+    if (measure === "avg") return averageOf(this.#sumOf(group), this.#cells[start + COUNT]!);
+    const long = this.#long.get(group)?.[measure];
+    const double = this.#cells[start + (measure === "min" ? MIN : MAX)]!;
+    if (!Number.isFinite(double)) return long;
+    const short = asDecimal(double)!;
+    if (long === undefined) return short;
+    const isLongLower = compareDecimals(long, short) < 0;
+    return isLongLower === (measure === "min") ? long : short;
   }
 
-  /** 0 if there are no numbers. The other measures are then undefined. */
-  get sum(): Decimal {
-    this.#carry(this.#places);
-    return decimalOf(`${this.#bigUnits}e-${this.#bigPlaces}`)!;
-  }
-
-  /** Rounded half away from zero to 20 significant digits, or to as many as the sum has if that is more. */
-  get avg(): Decimal | undefined {
-    if (this.#count === 0) return undefined;
-    const { isNegative, digits, exponent } = this.sum;
-    const wanted = Math.max(AVERAGE_DIGITS, digits.length);
-    // A count has fewer than 20 digits, so the quotient has more digits than are wanted.
-    const padding = 2 * AVERAGE_DIGITS;
-    const quotient = String(BigInt(digits + "0".repeat(padding)) / BigInt(this.#count));
-    const rounded = (BigInt(quotient.slice(0, wanted + 1)) + 5n) / 10n;
-    const scale = exponent - digits.length - padding + quotient.length - wanted;
-    return decimalOf(`${isNegative ? "-" : ""}${rounded}e${scale}`);
-  }
-
-  get min(): Decimal | undefined {
-    if (this.#min > this.#max) return this.#bigMin;
-    const short = asDecimal(this.#min)!;
-    return this.#bigMin !== undefined && compareDecimals(this.#bigMin, short) < 0 ? this.#bigMin : short;
-  }
-
-  get max(): Decimal | undefined {
-    if (this.#min > this.#max) return this.#bigMax;
-    const short = asDecimal(this.#max)!;
-    return this.#bigMax !== undefined && compareDecimals(this.#bigMax, short) > 0 ? this.#bigMax : short;
-  }
-
-  #carry(places: number): void {
-    if (this.#units !== 0) this.#addBig(BigInt(this.#units), this.#places);
-    this.#units = 0;
-    this.#places = places;
-  }
-
-  #addBig(units: bigint, places: number): void {
-    if (places > this.#bigPlaces) {
-      this.#bigUnits *= powerOfTen(places - this.#bigPlaces);
-      this.#bigPlaces = places;
+  /**
+   * Adds the rows that have a scaled integer, and marks those without a value. Returns whether those were all. It does not
+   * branch on whether an event has the field, because the processor cannot predict that.
+   */
+  #addScaledRows({ rows, indexes, gaps }: Batch, units: ArrayLike<number>, places: number): boolean {
+    const { length } = rows;
+    if (scaledRows.length < length) scaledRows = new Int32Array(length);
+    const scaled = scaledRows;
+    let count = 0;
+    let hasOthers = 0;
+    for (let at = 0; at < length; at += 1) {
+      const number = units[rows[at]!]!;
+      const isScaled = +(number < Infinity);
+      const isOther = +(number === Infinity);
+      scaled[count] = at;
+      count += isScaled & +(gaps[at]! < GAP.erased);
+      hasOthers |= isOther;
+      gaps[at]! |= GAP.missing * (1 - isScaled - isOther);
     }
-    this.#bigUnits += places === this.#bigPlaces ? units : units * powerOfTen(this.#bigPlaces - places);
+    for (let next = 0; next < count; next += 1) {
+      const at = scaled[next]!;
+      this.#addScaled(indexes[at]!, units[rows[at]!]!, places);
+    }
+    return hasOthers === 0;
   }
 
-  #widen(number: Decimal): void {
-    if (this.#bigMin === undefined || compareDecimals(number, this.#bigMin) < 0) this.#bigMin = number;
-    if (this.#bigMax === undefined || compareDecimals(number, this.#bigMax) > 0) this.#bigMax = number;
+  /** Adds a number that was multiplied by `POWERS[places]`. */
+  #addScaled(group: number, units: number, places: number): void {
+    const cells = this.#cells;
+    const start = group * CELLS;
+    if (cells[start + PLACES] !== places || Math.abs(cells[start + UNITS]!) > MAX_PARTIAL_SUM)
+      this.#carry(group, places);
+    cells[start + COUNT]! += 1;
+    cells[start + UNITS]! += units;
+    const number = units / POWERS[places]!;
+    if (number < cells[start + MIN]!) cells[start + MIN] = number;
+    if (number > cells[start + MAX]!) cells[start + MAX] = number;
   }
+
+  /** Empties a group's double into its long sum, so that the double can take numbers with these decimal places. */
+  #carry(group: number, places: number): void {
+    const cells = this.#cells;
+    const start = group * CELLS;
+    const units = cells[start + UNITS]!;
+    if (units !== 0) this.#longOf(group).addToSum(BigInt(units), cells[start + PLACES]!);
+    cells[start + UNITS] = 0;
+    cells[start + PLACES] = places;
+  }
+
+  #sumOf(group: number): Decimal {
+    const start = group * CELLS;
+    const long = this.#long.get(group);
+    if (long === undefined)
+      return decimalOf(`${this.#cells[start + UNITS]}e-${this.#cells[start + PLACES]}`)!;
+    this.#carry(group, 0);
+    return decimalOf(`${long.units}e-${long.places}`)!;
+  }
+
+  #longOf(group: number): LongNumbers {
+    return this.#long.getOrInsertComputed(group, () => new LongNumbers(this.#memory));
+  }
+}
+
+/** Rounded half away from zero to 20 significant digits, or to as many as the sum has if that is more. */
+function averageOf({ isNegative, digits, exponent }: Decimal, count: number): Decimal | undefined {
+  if (count === 0) return undefined;
+  const wanted = Math.max(AVERAGE_DIGITS, digits.length);
+  // A count has fewer than 20 digits, so the quotient has more digits than are wanted.
+  const padding = 2 * AVERAGE_DIGITS;
+  const quotient = String(BigInt(digits + "0".repeat(padding)) / BigInt(count));
+  const rounded = (BigInt(quotient.slice(0, wanted + 1)) + 5n) / 10n;
+  const scale = exponent - digits.length - padding + quotient.length - wanted;
+  return decimalOf(`${isNegative ? "-" : ""}${rounded}e${scale}`);
 }

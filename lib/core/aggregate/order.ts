@@ -1,7 +1,6 @@
 import { compareDecimals } from "../filter/decimal.ts";
 import { compareStrings } from "../filter/strings.ts";
 import { type Aggregation } from "./aggregation.ts";
-import { type Group } from "./group.ts";
 import { TIME_UNITS } from "./names.ts";
 import { type Order } from "./query.ts";
 import { sortIndexes, type Steps } from "./steps.ts";
@@ -12,8 +11,8 @@ type Compare = (a: number, b: number) => number;
 /** Computing a group's value takes a few microseconds. */
 const VALUES_PER_STEP = 256;
 
-/** The groups of a finished aggregation in the plan's order, up to its limit. */
-export function* orderGroups(aggregation: Aggregation): Steps<readonly Group[]> {
+/** The indexes of the groups of a finished aggregation in the plan's order, up to its limit. */
+export function* orderGroups(aggregation: Aggregation): Steps<readonly number[]> {
   const { groups, plan } = aggregation;
   const comparisons: Compare[] = [];
   if (plan.order !== undefined) comparisons.push(yield* comparisonOf(aggregation, plan.order));
@@ -26,28 +25,27 @@ export function* orderGroups(aggregation: Aggregation): Steps<readonly Group[]> 
     comparisons.push(yield* comparisonOf(aggregation, { by: "count", isDescending: true }));
   }
   comparisons.push(byKey(aggregation, 1));
-  const indexes = yield* sortIndexes(groups.length, firstDifference(comparisons), plan.limit);
-  return Array.from(indexes, (index) => groups[index]!);
+  return Array.from(yield* sortIndexes(groups.size, firstDifference(comparisons), plan.limit));
 }
 
 function* comparisonOf(aggregation: Aggregation, { by, isDescending }: Order): Steps<Compare> {
   const { groups, plan, distinct, percentiles } = aggregation;
   const sign = isDescending ? -1 : 1;
   if (by === "key") return byKey(aggregation, sign);
-  if (by === "count") return (a, b) => sign * (groups[a]!.count - groups[b]!.count);
+  if (by === "count") return (a, b) => sign * (groups.countOf(a) - groups.countOf(b));
   if (by === "distinct") return (a, b) => sign * (distinct!.countOf(a) - distinct!.countOf(b));
   if (typeof by === "string") {
-    const field = plan.measures.get(by)!;
-    const decimals = yield* mapGroups(groups, ({ numbers }) => numbers[field]![by]);
+    const numbers = groups.numbers[plan.measures.get(by)!]!;
+    const decimals = yield* mapGroups(groups.size, (group) => numbers.measureOf(group, by));
     return (a, b) => compareOptional(decimals[a], decimals[b], compareDecimals, sign);
   }
-  const doubles = yield* mapGroups(groups, ({ index }) => percentiles!.percentileOf(by.rank, index));
+  const doubles = yield* mapGroups(groups.size, (group) => percentiles!.percentileOf(by.rank, group));
   return (a, b) => compareOptional(doubles[a], doubles[b], subtract, sign);
 }
 
-function* mapGroups<T>(groups: readonly Group[], valueOf: (group: Group) => T): Steps<T[]> {
+function* mapGroups<T>(groups: number, valueOf: (group: number) => T): Steps<T[]> {
   const values: T[] = [];
-  for (const group of groups) {
+  for (let group = 0; group < groups; group += 1) {
     values.push(valueOf(group));
     if (values.length % VALUES_PER_STEP === 0) yield;
   }
@@ -65,8 +63,8 @@ function byKey(aggregation: Aggregation, sign: number): Compare {
 function byKeyAt({ groups, keys: allKeys }: Aggregation, level: number, sign: number): Compare {
   const keys = allKeys[level]!;
   return (a, b) => {
-    const first = groups[a]!.keyIds[level]!;
-    const second = groups[b]!.keyIds[level]!;
+    const first = groups.keyIdOf(a, level);
+    const second = groups.keyIdOf(b, level);
     if (first === second) return 0;
     if (keys.grouping.kind === "period") return sign * (keys.timeIn(first) - keys.timeIn(second));
     return compareOptional(keys.textOf(first), keys.textOf(second), compareStrings, sign);

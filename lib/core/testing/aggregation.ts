@@ -1,5 +1,4 @@
 import { type Aggregation } from "../aggregate/aggregation.ts";
-import { type Group } from "../aggregate/group.ts";
 import { type AggregateSummary, summarize, type Totals } from "../aggregate/result.ts";
 
 const summaries = new WeakMap<Aggregation, AggregateSummary>();
@@ -15,7 +14,7 @@ export function summaryOf(aggregation: Aggregation): AggregateSummary {
 }
 
 /** The groups of {@link summaryOf}. */
-export function sortedGroups(aggregation: Aggregation): readonly Group[] {
+export function sortedGroups(aggregation: Aggregation): readonly number[] {
   return summaryOf(aggregation).groups;
 }
 

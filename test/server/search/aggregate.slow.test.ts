@@ -25,6 +25,8 @@ const TODAY = Math.floor(Date.now() / DAY_MS) * DAY_MS;
 const WAITING =
   "select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
 const READS = `${WAITING} and application_name = 'weir server export'`;
+const RUNNING_READS =
+  "select from pg_stat_activity where datname = current_database() and application_name = 'weir server export' and state = 'active'";
 const daysAgo = (days: number, plusMs = 0): string => new Date(TODAY - days * DAY_MS + plusMs).toISOString();
 
 let site: Installation;
@@ -272,11 +274,6 @@ describe("limits", () => {
   test("large calls run one after another, and one that waits too long is told what to do", async () => {
     // Eleven large events exceed a tenant's share of the memory, and the connection's buffers.
     const request = { filter: "source = large id = l1*", groupBy: ["id"], latest: true };
-    const results = await Promise.all([1, 2, 3].map(() => aggregate(site.acme, request)));
-    expect(results.map(({ count, groups }) => [count, groups.length])).toEqual(
-      [1, 2, 3].map(() => [11n, 11]),
-    );
-
     const json = JSON.stringify(request);
     const unread = await fetch(`${site.weir.baseUrl}/weir.v1.SearchService/AggregateEvents`, {
       method: "POST",
@@ -290,8 +287,15 @@ describe("limits", () => {
       reason: "STREAM_CAPACITY",
       message: expect.stringContaining("use fewer groups, or narrow the filter") as string,
     });
+
+    const unlock = await lockEvents();
+    const next = aggregate(site.acme, request);
+    await expect.poll(() => sql(site.weir, READS)).not.toHaveLength(0);
+    await unlock();
+    // A call that has stopped reading is probably waiting for the memory. It must succeed either way.
+    await expect.poll(() => sql(site.weir, RUNNING_READS)).toHaveLength(0);
     await reader.cancel();
-    expect((await aggregate(site.acme, request)).count).toBe(11n);
+    expect(await next).toMatchObject({ count: 11n, groups: { length: 11 } });
   });
 
   test("a call beyond the server's limit is rejected, and a cancelled call frees its place", async () => {

@@ -1,6 +1,5 @@
 import { type JsonNode } from "../../filter/examine.ts";
-import { type Batch, type ValueColumn } from "../columns.ts";
-import { GAP } from "../group.ts";
+import { type Batch, GAP, type ValueColumn } from "../columns.ts";
 import { AggregateLimitError, MAX_PAIRS } from "../limits.ts";
 import { type Memory } from "../memory.ts";
 import { ITEMS_PER_STEP, type Steps } from "../steps.ts";
@@ -23,7 +22,6 @@ export class Distinct {
   /** By the index of a group. */
   readonly #counts: number[] = [];
   #pairs = 0;
-  #total = 0;
 
   constructor(memory: Memory, readsErased: boolean) {
     this.readsErased = readsErased;
@@ -62,7 +60,7 @@ export class Distinct {
   *finish(): Steps {
     const table = this.#table;
     const { rows } = this.#grid;
-    if (this.#counts.length === 1) this.#total = this.#pairs;
+    if (this.#counts.length === 1) this.#counts.push(this.#pairs);
     else {
       // The table is reused for the values that have no row in the grid, without their groups.
       const { size } = table;
@@ -72,15 +70,15 @@ export class Distinct {
         if (rows.indexOf(0, fingerprint) < 0) table.indexOf(0, fingerprint);
         if (index % ITEMS_PER_STEP === 0) yield;
       }
-      this.#total = rows.size + table.size;
+      this.#counts.push(rows.size + table.size);
     }
     table.free();
     this.#grid.free();
   }
 
-  /** The count of a group, or without one, of all groups together. Call {@link finish} first. */
-  countOf(group: number | undefined): number {
-    return group === undefined ? this.#total : this.#counts[group]!;
+  /** The count of a group. The index after the last group stands for all together. Call {@link finish} first. */
+  countOf(group: number): number {
+    return this.#counts[group]!;
   }
 
   #addFingerprint(group: number, fingerprint: number): number {

@@ -37,6 +37,9 @@ export interface CodeBook {
   readonly size: number;
 }
 
+/** The memory that {@link fingerprintsOf} keeps for each code. Whoever caches a column must count it. */
+export const FINGERPRINT_BYTES: number = Float64Array.BYTES_PER_ELEMENT;
+
 /** Hashing a column's values again would take longer than the rest of a call, so fingerprints last as long as the column. */
 const FINGERPRINTS = new WeakMap<CodeBook, Float64Array>();
 

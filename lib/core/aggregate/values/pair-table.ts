@@ -88,7 +88,8 @@ export class PairTable {
     this.groups = grown(this.groups, capacity);
     this.values = grown(this.values, capacity);
     free(this.#slots);
-    this.#slots = new Int32Array(slots);
+    // Reading a new page before writing to it would cost two page faults instead of one.
+    this.#slots = new Int32Array(slots).fill(0);
     for (let index = 0; index < size; index += 1)
       this.#fillSlot(hashOf(this.groups[index]!, this.values[index]!), index);
   }

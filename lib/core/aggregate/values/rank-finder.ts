@@ -56,8 +56,8 @@ export class RankFinder {
     this.#advance(number, this.#all, total);
   }
 
-  /** The number at one of the ranks, in a group or else in all groups together. Undefined if there is no number. */
-  percentileOf(rank: number, group: number = this.#all): number | undefined {
+  /** The number at one of the ranks, or undefined if the group has no number. */
+  percentileOf(rank: number, group: number): number | undefined {
     if (this.#sizes[group] === 0) return undefined;
     return this.#found[group * this.#ranks.length + this.#ranks.indexOf(rank)];
   }

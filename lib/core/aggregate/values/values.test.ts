@@ -38,7 +38,7 @@ function aggregate(request: AggregateRequest, groups: number, values: readonly (
     });
   }
   const summary = summaryOf(aggregation);
-  return { ...summary, groups: aggregation.groups.map((group) => describeGroup(aggregation, group)) };
+  return { ...summary, groups: ids.map((group) => describeGroup(aggregation, group)) };
 }
 
 function percentilesOf(numbers: readonly number[]): number[] {

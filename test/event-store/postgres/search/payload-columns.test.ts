@@ -86,7 +86,7 @@ function queryOf(
 function resultOf(aggregation: Aggregation) {
   return sortedGroups(aggregation).map((group) => ({
     ...describeGroup(aggregation, group),
-    latest: aggregation.plan.latest && group.latest,
+    latest: aggregation.plan.latest && aggregation.groups.latestOf(group),
   }));
 }
 
@@ -133,7 +133,7 @@ async function compareWithSql(db: Database, text: string, question: SqlRequest):
     expected.groups.map(rounded),
   );
   expect(asInSql([], totals)).toEqual(rounded(expected.totals));
-  expect(aggregation.groups).toHaveLength(expected.groupCount);
+  expect(aggregation.groups.size).toBe(expected.groupCount);
   return percentileError;
 }
 

@@ -1,5 +1,7 @@
 import { randomInt } from "node:crypto";
 
+import { type CodeBook, FINGERPRINT_BYTES } from "#core/aggregate/values/fingerprint.ts";
+
 /** Unknown to producers, so that they cannot choose values that collide. */
 const SEED = randomInt(2 ** 31);
 
@@ -18,9 +20,9 @@ export class Dictionary {
   /** A hash table of codes with linear probing. It is at most half full. */
   #slots = new Uint32Array(128);
 
-  /** The memory that it has written to. */
+  /** The memory that it has written to, and that its values' fingerprints may take. */
   get bytes(): number {
-    return this.#ends[this.size]! + 8 * this.size + this.#slots.byteLength;
+    return this.#ends[this.size]! + (8 + FINGERPRINT_BYTES) * this.size + this.#slots.byteLength;
   }
 
   /** Adds the new ones among values that are separated by zero bytes. Returns 0, and then the code of each. */
@@ -119,8 +121,8 @@ export class Dictionary {
  */
 export function createCodeTable<T extends Int8Array | Int32Array>(
   Table: new (length: number) => T,
-): (dictionary: Dictionary) => T {
-  let current: Dictionary | undefined;
+): (dictionary: CodeBook) => T {
+  let current: CodeBook | undefined;
   let table = new Table(0);
   return (dictionary) => {
     if (dictionary === current && dictionary.size < table.length) return table;

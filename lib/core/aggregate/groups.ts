@@ -1,0 +1,154 @@
+import { type Batch, GAP, type Positions } from "./columns.ts";
+import { grown, type Memory } from "./memory.ts";
+import { Numbers } from "./numbers.ts";
+import { type AggregatePlan } from "./query.ts";
+
+// A group is an index into flat arrays, because 100,000 objects would make the garbage collector pause the process. Each
+// array has a fixed number of cells for each group. With two groupings, the key ids of the group 3 are at 6 and 7.
+
+/** The events of a group. */
+export interface Counts {
+  /** All events, including those that the next three count. */
+  readonly count: number;
+  /** Events that lack at least one of the fields. */
+  readonly missing: number;
+  /** Events with at least one value that is no number. */
+  readonly notNumbers: number;
+  readonly erased: number;
+}
+
+/** Where an event is in the order of a search. */
+export interface Latest {
+  readonly occurredAt: bigint;
+  readonly partition: number;
+  readonly offset: bigint;
+}
+
+const FIRST_CAPACITY = 64;
+/** Events are counted by their {@link GAP} bits. An erased event counts as nothing else, so its cell is the last. */
+const EVENT_CELLS = GAP.erased + 1;
+/** The cells of a latest event. Its time takes two, because a double cannot hold every time in microseconds. */
+const LATEST = { day: 0, time: 1, partition: 2, offset: 3, cells: 4 } as const;
+
+/** The keys, counts, numbers and latest events of all groups. */
+export class Groups {
+  /** The number of groups. It is also the index of all groups together, which {@link addToTotal} fills. */
+  size = 0;
+  /** For each field of the plan. */
+  readonly numbers: readonly Numbers[];
+  readonly #memory: Memory;
+  readonly #groupings: number;
+  readonly #latestCells: number;
+  #capacity = 0;
+  #keyIds = new Int32Array(0);
+  #events = new Float64Array(0);
+  #latest = new Float64Array(0);
+
+  constructor(plan: AggregatePlan, memory: Memory) {
+    this.#memory = memory;
+    this.#groupings = plan.groupings.length;
+    this.#latestCells = plan.latest ? LATEST.cells : 0;
+    this.numbers = plan.fields.map(() => new Numbers(memory));
+    this.#grow(FIRST_CAPACITY);
+  }
+
+  /** Adds a group without events, given the id of its key in each grouping. */
+  add(keyIds: readonly number[]): void {
+    if (this.size + 1 === this.#capacity) this.#grow(2 * this.#capacity);
+    this.#keyIds.set(keyIds, this.size * this.#groupings);
+    if (this.#latestCells > 0) this.#latest[this.size * LATEST.cells + LATEST.day] = -Infinity;
+    this.size += 1;
+  }
+
+  /** The id of a group's key in one of the groupings. */
+  keyIdOf(group: number, level: number): number {
+    return this.#keyIds[group * this.#groupings + level]!;
+  }
+
+  /** Counts an event with these {@link GAP} bits. */
+  countEvent(group: number, gaps: number): void {
+    this.#events[group * EVENT_CELLS + Math.min(gaps, GAP.erased)]! += 1;
+  }
+
+  /** Counts the events of a batch, once all its gaps are marked. */
+  countEvents({ indexes, gaps }: Batch): void {
+    for (let at = 0; at < gaps.length; at += 1) this.countEvent(indexes[at]!, gaps[at]!);
+  }
+
+  /** The number of all events in a group. */
+  countOf(group: number): number {
+    let count = 0;
+    for (let cell = 0; cell < EVENT_CELLS; cell += 1) count += this.#events[group * EVENT_CELLS + cell]!;
+    return count;
+  }
+
+  countsOf(group: number): Counts {
+    const withGaps = (gaps: number): number => this.#events[group * EVENT_CELLS + gaps]!;
+    const withBoth = withGaps(GAP.missing | GAP.notNumber);
+    return {
+      count: this.countOf(group),
+      missing: withGaps(GAP.missing) + withBoth,
+      notNumbers: withGaps(GAP.notNumber) + withBoth,
+      erased: withGaps(GAP.erased),
+    };
+  }
+
+  /**
+   * Remembers an event's position, unless the group has a later one in the order of a search.
+   *
+   * @param day the start of the event's UTC day, in microseconds since 1970.
+   * @param time the microseconds since then.
+   */
+  offerLatest(group: number, day: number, time: number, partition: number, offset: number): void {
+    const cells = this.#latest;
+    const start = group * LATEST.cells;
+    const difference =
+      day - cells[start + LATEST.day]! ||
+      time - cells[start + LATEST.time]! ||
+      partition - cells[start + LATEST.partition]! ||
+      offset - cells[start + LATEST.offset]!;
+    if (difference < 0) return;
+    cells[start + LATEST.day] = day;
+    cells[start + LATEST.time] = time;
+    cells[start + LATEST.partition] = partition;
+    cells[start + LATEST.offset] = offset;
+  }
+
+  /** Calls {@link offerLatest} for each row of a batch. */
+  offerRows({ rows, indexes }: Batch, { day, times, partitions, offsets }: Positions): void {
+    const dayStart = Number(day);
+    for (let at = 0; at < rows.length; at += 1) {
+      const row = rows[at]!;
+      this.offerLatest(indexes[at]!, dayStart, times[row]!, partitions[row]!, offsets[row]!);
+    }
+  }
+
+  /** The cursor of a group's newest event. Only for a plan with `latest`. */
+  latestOf(group: number): Latest {
+    const cell = (index: number): number => this.#latest[group * LATEST.cells + index]!;
+    return {
+      occurredAt: BigInt(cell(LATEST.day)) + BigInt(cell(LATEST.time)),
+      partition: cell(LATEST.partition),
+      offset: BigInt(cell(LATEST.offset)),
+    };
+  }
+
+  /** Adds a group's counts and numbers to those of all groups together. No group can be added afterwards. */
+  addToTotal(group: number): void {
+    const total = this.size;
+    for (let cell = 0; cell < EVENT_CELLS; cell += 1)
+      this.#events[total * EVENT_CELLS + cell]! += this.#events[group * EVENT_CELLS + cell]!;
+    for (const numbers of this.numbers) numbers.merge(total, group);
+  }
+
+  #grow(capacity: number): void {
+    const doubles = EVENT_CELLS + this.#latestCells;
+    const bytes = doubles * Float64Array.BYTES_PER_ELEMENT + this.#groupings * Int32Array.BYTES_PER_ELEMENT;
+    this.#memory.add((capacity - this.#capacity) * bytes);
+    this.#keyIds = grown(this.#keyIds, capacity * this.#groupings);
+    this.#events = grown(this.#events, capacity * EVENT_CELLS);
+    this.#latest = grown(this.#latest, capacity * this.#latestCells);
+    for (const numbers of this.numbers) numbers.grow(capacity);
+    this.#capacity = capacity;
+  }
+}
