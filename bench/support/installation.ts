@@ -148,6 +148,7 @@ export async function install(
       args: [...version.nodeFlags(name), ...profiling(name), `${name}/main.ts`],
       cwd: version.root,
       env: {
+        ...version.allocatorSettings(name),
         ...env,
         WEIR_PORT: String(ownPort),
         WEIR_DATABASE_URL: proxied(weirsUrl),

@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
@@ -16,6 +16,8 @@ export interface Version {
   readonly root: string;
   /** The Node.js flags of a process. */
   readonly nodeFlags: (name: "serve" | "server" | "workers") => readonly string[];
+  /** The environment variables that tune the memory allocator of a process. */
+  readonly allocatorSettings: (name: "serve" | "server" | "workers") => Readonly<Record<string, string>>;
   readonly postgresSettings: Readonly<Record<string, string>>;
 }
 
@@ -103,6 +105,10 @@ export function currentVersion(): Promise<Version> {
 export async function versionAt(root: string): Promise<Version> {
   const flagsFile = join(root, "lib/runtime/node-flags.json");
   const flags = JSON.parse(readFileSync(flagsFile, "utf8")) as Record<string, string[]>;
+  const allocatorFile = join(root, "lib/runtime/allocator.json");
+  const allocator = existsSync(allocatorFile)
+    ? (JSON.parse(readFileSync(allocatorFile, "utf8")) as Record<string, Record<string, string>>)
+    : {};
   const { LAUNCHER_SETTINGS } = (await import(
     pathToFileURL(join(root, "dev/database/settings.ts")).href
   )) as {
@@ -111,6 +117,7 @@ export async function versionAt(root: string): Promise<Version> {
   return {
     root,
     nodeFlags: (name) => [...(flags["all"] ?? []), ...(flags[name] ?? [])],
+    allocatorSettings: (name) => allocator[name] ?? {},
     postgresSettings: LAUNCHER_SETTINGS,
   };
 }

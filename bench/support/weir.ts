@@ -82,12 +82,14 @@ export async function startServer(
   }
   const secret = randomBytes(32).toString("hex");
   const port = await freePort();
+  const version = await versionAt(root);
   const server = await startChild({
     name: "server",
     command: process.execPath,
-    args: [...(await versionAt(root)).nodeFlags(program), ...profiling(program), `${program}/main.ts`],
+    args: [...version.nodeFlags(program), ...profiling(program), `${program}/main.ts`],
     cwd: root,
     env: {
+      ...version.allocatorSettings(program),
       ...process.env,
       WEIR_PORT: String(port),
       WEIR_LOG_FORMAT: "json",

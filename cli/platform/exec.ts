@@ -19,9 +19,19 @@ export function execScript(
     throw new UsageError("This command runs only on Linux and macOS. On Windows, use WSL.");
   restoreBlockingOutput();
   return process.execve(process.execPath, [process.execPath, ...scriptArguments(name, script), ...args], {
+    ...allocatorSettings(name),
     ...process.env,
     ...settings,
   });
+}
+
+/**
+ * By default, glibc keeps freed arrays of up to 32 MiB for itself, and has a pool for each thread. After a few large
+ * aggregations, that takes a fifth of a small container. It reads these settings only when a process starts.
+ */
+function allocatorSettings(name: string): Readonly<Record<string, string>> {
+  const file = readFileSync(new URL("lib/runtime/allocator.json", ROOT), "utf8");
+  return (JSON.parse(file) as Record<string, Record<string, string>>)[name] ?? {};
 }
 
 /**

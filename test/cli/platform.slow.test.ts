@@ -36,6 +36,18 @@ test("weir server becomes the server, with the same process id and the launcher'
   expect(JSON.parse(stdout.trim().split("\n").at(-1)!)).toEqual([pid, nodeFlags("server")]);
 });
 
+test("weir serve tunes the memory allocator, unless its environment already does", () => {
+  const report = "console.log(process.env.MALLOC_MMAP_THRESHOLD_,process.env.MALLOC_ARENA_MAX)";
+  const exitInServe = "if(process.argv[1].endsWith('serve/main.ts'))process.exit()";
+  const env = {
+    MALLOC_ARENA_MAX: "8",
+    NODE_COMPILE_CACHE: getCompileCacheDir(),
+    NODE_OPTIONS: `--import=data:text/javascript,${report};${exitInServe}`,
+  };
+  const { stdout } = spawnSync(process.execPath, [WEIR, "serve"], { env, encoding: "utf8" });
+  expect(stdout.trim().split("\n").at(-1)).toBe("262144 8");
+});
+
 test("a package that was packed without its build says so", () => {
   const folder = mkdtempSync(join(tmpdir(), "weir-empty-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
