@@ -38,6 +38,14 @@ const LARGEST: Readonly<Record<string, Request>> = {
     percentileOf: "data.seconds",
     distinct: "data.trace",
   },
+  "sums and percentiles of 100,000 devices and a million different values": {
+    ...BY_DEVICE,
+    sum: "data.bytesOut",
+    max: "data.bytesIn",
+    percentileOf: "data.seconds",
+    latest: true,
+    limit: 1_000,
+  },
   "the latest events and sums of 10,000 minutes, without a limit": {
     filter: `time >= "${new Date(END - 10_000 * 60_000).toISOString()}"`,
     groupBy: ["minute"],

@@ -4,6 +4,7 @@ import { openSearchStore, regroup } from "../search/store.ts";
 import { choose, positive } from "../support/options.ts";
 import { VERSION_OPTIONS } from "../support/versions.ts";
 import { measureLargest } from "./largest.ts";
+import { measureOpenSearch } from "./opensearch.ts";
 import { measureCold, measureScan, measureSums } from "./queries.ts";
 import { measureReceived, measureViewer } from "./readers.ts";
 import { measureStatistics } from "./statistics.ts";
@@ -32,10 +33,16 @@ export async function run(args: readonly string[]): Promise<void> {
       events: { type: "string", default: "1000000" },
       only: { type: "string" },
       alone: { type: "boolean", default: false },
+      opensearch: { type: "boolean", default: false },
       regroup: { type: "boolean", default: false },
     },
   });
   const [events, rounds] = [positive(values, "events"), positive(values, "rounds")];
+  if (values.opensearch) {
+    await using store = await openSearchStore(events, DAYS);
+    await using db = store.open({ poolSize: 2 });
+    return await measureOpenSearch(db, events, DAYS);
+  }
   const parts = choose(values.only, [
     "sums",
     "cold",

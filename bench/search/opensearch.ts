@@ -9,7 +9,7 @@ import { createServiceFolder, startLocalOpenSearch } from "../../test/support/lo
 import { createTestCluster } from "../../test/support/opensearch.ts";
 import { printRow } from "../support/report.ts";
 import { percentile } from "../support/statistics.ts";
-import { CHUNK, createChunk, END, VOCABULARY } from "./events.ts";
+import { CHUNK, createChunk, DAYS, END, VOCABULARY } from "./events.ts";
 import { createRandomInputs, prepare, type Prepared, runQuery, type Scenario, SCENARIOS } from "./queries.ts";
 
 // `npm run bench -- search --opensearch`: writes the same events to one OpenSearch node, and sends each query to both
@@ -59,21 +59,8 @@ export async function compareStores(
   { rows, times, only }: { readonly rows: number; readonly times: number; readonly only: string },
 ): Promise<void> {
   await using stack = new AsyncDisposableStack();
-  const { folder, remove } = createServiceFolder("weir-bench-");
-  stack.defer(remove);
-  const node = await startLocalOpenSearch(folder, { jvmOptions: ["-Xms2g", "-Xmx2g"] });
-  stack.defer(node.stop);
-  const cluster = stack.use(await createTestCluster({ urls: node.nodes.map(({ url }) => url) }));
-  // PostgreSQL's data is kept between runs, and OpenSearch's is not.
-  await db.pool.query("delete from events.opensearch_index; delete from events.committed_offsets");
-  const writer = createOpenSearchWriter(cluster, db);
-  for (let chunk = 0; chunk * CHUNK < rows; chunk++) {
-    const partitions = Map.groupBy(createChunk(chunk, rows), ({ position }) => position.partition);
-    const batches = [...partitions.values()].map((events) => ({ events, logSince: "-infinity" }));
-    await transaction(db, await writer.write(batches));
-  }
-
-  const [postgres, opensearch] = [createEventStore(db), createOpenSearchReader(cluster, db)];
+  const postgres = createEventStore(db);
+  const opensearch = await fillOpenSearch(stack, db, rows, DAYS);
   const scenarios = [...SCENARIOS, ...SCANS].filter(({ what }) => what.includes(only));
   const draw = (seed: number): Promise<Prepared> =>
     prepare(postgres, scenarios, createRandomInputs(rows, seed), times);
@@ -100,6 +87,29 @@ export async function compareStores(
       isMet: !hasTarget || ratio >= TARGET,
     });
   }
+}
+
+/** Starts one node that ends with `stack`, and writes the events that `db` has to it. */
+export async function fillOpenSearch(
+  stack: AsyncDisposableStack,
+  db: Database,
+  rows: number,
+  days: number,
+): Promise<EventSearch> {
+  const { folder, remove } = createServiceFolder("weir-bench-");
+  stack.defer(remove);
+  const node = await startLocalOpenSearch(folder, { jvmOptions: ["-Xms2g", "-Xmx2g"] });
+  stack.defer(node.stop);
+  const cluster = stack.use(await createTestCluster({ urls: node.nodes.map(({ url }) => url) }));
+  // PostgreSQL's data is kept between runs, and OpenSearch's is not.
+  await db.pool.query("delete from events.opensearch_index; delete from events.committed_offsets");
+  const writer = createOpenSearchWriter(cluster, db);
+  for (let chunk = 0; chunk * CHUNK < rows; chunk++) {
+    const partitions = Map.groupBy(createChunk(chunk, rows, days), ({ position }) => position.partition);
+    const batches = [...partitions.values()].map((events) => ({ events, logSince: "-infinity" }));
+    await transaction(db, await writer.write(batches));
+  }
+  return createOpenSearchReader(cluster, db);
 }
 
 async function measure(
