@@ -1,5 +1,5 @@
 import { type Batch, GAP, type Positions } from "./columns.ts";
-import { grown, type Memory } from "./memory.ts";
+import { free, grown, type Memory } from "./memory.ts";
 import { Numbers } from "./numbers.ts";
 import { type AggregatePlan } from "./query.ts";
 
@@ -139,6 +139,12 @@ export class Groups {
     for (let cell = 0; cell < EVENT_CELLS; cell += 1)
       this.#events[total * EVENT_CELLS + cell]! += this.#events[group * EVENT_CELLS + cell]!;
     for (const numbers of this.numbers) numbers.merge(total, group);
+  }
+
+  /** Frees the memory. Only {@link size} can be used afterwards. */
+  free(): void {
+    free(this.#keyIds, this.#events, this.#latest);
+    for (const numbers of this.numbers) numbers.free();
   }
 
   #grow(capacity: number): void {

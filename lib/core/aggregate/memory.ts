@@ -4,10 +4,15 @@ import { checkLimit } from "./limits.ts";
 export class Memory {
   #bytes = 0;
   readonly #reserve: ((bytes: number) => void) | undefined;
+  readonly #onRefusal: () => void;
 
-  /** @param reserve as in `AggregatePlan.reserveMemory`. */
-  constructor(reserve?: (bytes: number) => void) {
+  /**
+   * @param reserve as in `AggregatePlan.reserveMemory`.
+   * @param onRefusal is called before {@link add} throws.
+   */
+  constructor(reserve: ((bytes: number) => void) | undefined, onRefusal: () => void) {
     this.#reserve = reserve;
+    this.#onRefusal = onRefusal;
   }
 
   get bytes(): number {
@@ -17,8 +22,13 @@ export class Memory {
   /** @throws AggregateLimitError if the aggregation would be too large, or the error of `reserve`. */
   add(bytes: number): void {
     this.#bytes += bytes;
-    checkLimit("memory", this.#bytes);
-    this.#reserve?.(this.#bytes);
+    try {
+      checkLimit("memory", this.#bytes);
+      this.#reserve?.(this.#bytes);
+    } catch (error) {
+      this.#onRefusal();
+      throw error;
+    }
   }
 }
 
@@ -35,5 +45,5 @@ export function grown<T extends NumberArray>(array: T, length: number): T {
 
 /** Empties arrays, and frees their memory at once. The garbage collector might leave it until after the next call. */
 export function free(...arrays: readonly NumberArray[]): void {
-  for (const { buffer } of arrays) buffer.transfer(0);
+  for (const { buffer } of arrays) if (!buffer.detached) buffer.transfer(0);
 }

@@ -4,7 +4,7 @@ import { numberOf } from "../filter/nodes.ts";
 import { type Batch, GAP, type ValueColumn } from "./columns.ts";
 import { asDecimal } from "./fields.ts";
 import { LongNumbers } from "./long-numbers.ts";
-import { grown, type Memory } from "./memory.ts";
+import { free, grown, type Memory } from "./memory.ts";
 import { type Measure } from "./names.ts";
 
 // Adds up one field exactly, for all groups. A short number is added as a scaled integer in a double: 19.9 and 0.1 are 199
@@ -117,6 +117,11 @@ export class Numbers {
     if (long === undefined) return short;
     const isLongLower = compareDecimals(long, short) < 0;
     return isLongLower === (measure === "min") ? long : short;
+  }
+
+  /** Frees the memory. The numbers cannot be used afterwards. */
+  free(): void {
+    free(this.#cells);
   }
 
   /**

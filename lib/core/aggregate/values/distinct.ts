@@ -72,7 +72,12 @@ export class Distinct {
       }
       this.#counts.push(rows.size + table.size);
     }
-    table.free();
+    this.free();
+  }
+
+  /** Frees the pairs. Nothing can be added afterwards. */
+  free(): void {
+    this.#table.free();
     this.#grid.free();
   }
 

@@ -1,4 +1,5 @@
 import { type JsonNode } from "../../filter/examine.ts";
+import { type CodeBook } from "../columns.ts";
 import { asDecimal, keyOf } from "../fields.ts";
 import { MAX_UNITS } from "../numbers.ts";
 import { halfSipHash } from "./half-siphash.ts";
@@ -29,12 +30,6 @@ export function fingerprintOf(value: JsonNode | undefined): number {
   halfSipHash(text, KEY, HALVES);
   HALVES[1]! &= ~EXPONENT_BIT;
   return DOUBLE[0]! + 0;
-}
-
-/** The values that a column's codes stand for. It may grow, but a code never changes its meaning. */
-export interface CodeBook {
-  /** The highest code. */
-  readonly size: number;
 }
 
 /** The memory that {@link fingerprintsOf} keeps for each code. Whoever caches a column must count it. */

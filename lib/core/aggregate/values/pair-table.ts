@@ -6,7 +6,10 @@ import { free, grown, type Memory } from "../memory.ts";
 
 const FIRST_CAPACITY = 512;
 const GROWTH = 4;
-/** Growing indexes every pair again without a pause. So a table that outgrows this gets its full size at once. */
+/**
+ * Growing indexes every pair again without a pause. So a table that outgrows this gets its full size at once, and keeps its
+ * old slots for the pairs so far.
+ */
 const LAST_SMALL_CAPACITY = 131_072;
 /** The room beyond {@link MAX_PAIRS} is for the pairs that wait in a `RoundingCounter`. Untouched pages take no memory. */
 const FULL_CAPACITY = 2_000_000;
@@ -28,6 +31,8 @@ export class PairTable {
   values: Float64Array<ArrayBuffer> = new Float64Array(FIRST_CAPACITY);
   /** Searched by linear probing. 0 is a free slot. */
   #slots = new Int32Array(2 * FIRST_CAPACITY);
+  /** The slots of the pairs that came before the table got its full size. */
+  #earlySlots: Int32Array<ArrayBuffer> | undefined;
   readonly #memory: Memory;
   readonly #maxSize: number;
 
@@ -39,13 +44,9 @@ export class PairTable {
   /** The index of a pair, which it adds if that is new. Returns -1 if the pair is new and the table is full. */
   indexOf(group: number, value: number): number {
     const hash = hashOf(group, value);
-    const slots = this.#slots;
-    const mask = slots.length - 1;
-    for (let at = hash & mask; slots[at] !== 0; at = (at + 1) & mask) {
-      if (((slots[at]! ^ hash) & ~INDEX_BITS) !== 0) continue;
-      const index = (slots[at]! & INDEX_BITS) - 1;
-      if (this.values[index] === value && this.groups[index] === group) return index;
-    }
+    let known = this.#find(this.#slots, hash, group, value);
+    if (known < 0 && this.#earlySlots !== undefined) known = this.#find(this.#earlySlots, hash, group, value);
+    if (known >= 0) return known;
     if (this.size === this.#maxSize) return -1;
     if (this.size === this.values.length) this.#grow();
     this.groups[this.size] = group;
@@ -58,6 +59,7 @@ export class PairTable {
   clear(): void {
     this.size = 0;
     this.#slots.fill(0);
+    this.#earlySlots = undefined;
   }
 
   /** Frees what only {@link indexOf} needs. The pairs can still be read. */
@@ -71,6 +73,17 @@ export class PairTable {
     free(this.groups, this.values, this.#slots);
   }
 
+  /** The index of a pair that has one of these slots, or -1. */
+  #find(slots: Int32Array, hash: number, group: number, value: number): number {
+    const mask = slots.length - 1;
+    for (let at = hash & mask; slots[at] !== 0; at = (at + 1) & mask) {
+      if (((slots[at]! ^ hash) & ~INDEX_BITS) !== 0) continue;
+      const index = (slots[at]! & INDEX_BITS) - 1;
+      if (this.values[index] === value && this.groups[index] === group) return index;
+    }
+    return -1;
+  }
+
   #fillSlot(hash: number, index: number): void {
     const slots = this.#slots;
     const mask = slots.length - 1;
@@ -81,15 +94,22 @@ export class PairTable {
 
   #grow(): void {
     const { size } = this;
-    const capacity = size < LAST_SMALL_CAPACITY ? GROWTH * size : FULL_CAPACITY;
+    const isSmall = size < LAST_SMALL_CAPACITY;
+    const capacity = isSmall ? GROWTH * size : FULL_CAPACITY;
     const slots = Math.min(2 * capacity, MAX_SLOTS);
+    const oldSlots = this.#slots;
     const morePairs = Math.min(capacity, MAX_PAIRS) - size;
-    this.#memory.add(morePairs * PAIR_BYTES + (slots - this.#slots.length) * Int32Array.BYTES_PER_ELEMENT);
+    const moreSlots = isSmall ? slots - oldSlots.length : slots;
+    this.#memory.add(morePairs * PAIR_BYTES + moreSlots * Int32Array.BYTES_PER_ELEMENT);
     this.groups = grown(this.groups, capacity);
     this.values = grown(this.values, capacity);
-    free(this.#slots);
     // Reading a new page before writing to it would cost two page faults instead of one.
     this.#slots = new Int32Array(slots).fill(0);
+    if (!isSmall) {
+      this.#earlySlots = oldSlots;
+      return;
+    }
+    free(oldSlots);
     for (let index = 0; index < size; index += 1)
       this.#fillSlot(hashOf(this.groups[index]!, this.values[index]!), index);
   }

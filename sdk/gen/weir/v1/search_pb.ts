@@ -2126,7 +2126,7 @@ export const SearchService: GenService<{
    * - FAILED_PRECONDITION if the events form more than 10,000 groups, or 100,000 with a `limit` (TOO_MANY_GROUPS), the
    *   groups' keys have more than 4,000,000 characters together (GROUP_KEYS_TOO_LONG), the groups have too many
    *   different values (TOO_MANY_VALUES), or the result is too large (RESULT_TOO_LARGE). It may have 16 MiB, or
-   *   256 MiB with a `limit`, and computing it may take 128 MiB of memory.
+   *   256 MiB with a `limit`, and computing it may take 96 MiB of memory.
    * - DEADLINE_EXCEEDED after WEIR_MAX_STREAM_DURATION or when the access token expires, and with QUERY_TIMEOUT if a
    *   viewer token's call takes more than 10 s.
    * - UNAVAILABLE, with RetryInfo, if too many aggregations and exports are running (STREAM_CAPACITY), the store is

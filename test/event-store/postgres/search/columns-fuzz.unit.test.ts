@@ -71,6 +71,7 @@ function textOf(cell: Cell | undefined): string {
 }
 
 const TEXTS = STRINGS.map((json) => JSON.parse(replaceUnstorable(json)) as string);
+const PUNCTUATION = ['"', "\\", ",", "[", "]", "a"];
 const otherValue = (cell: Cell): Value => ({ cell, text: textOf(cell) });
 const OTHERS = [...TEXTS, null, true, false, NESTED, UNKNOWN].map((cell) => otherValue(cell as Cell));
 
@@ -93,6 +94,8 @@ const KINDS: readonly ((random: Random) => Value)[] = [
   (random) => randomNumber(random, 70, 400),
   (random) => random.pick(OTHERS),
   () => otherValue(null),
+  (random) => otherValue(Array.from({ length: random.below(4) }, () => random.pick(PUNCTUATION)).join("")),
+  (random) => otherValue(random.pick(["", ",", "a,", ",b", "[", "]", "7", "null", "twelve chars"])),
 ];
 
 /** For each of a group's rows, its value, or undefined if the row lacks the path. */

@@ -3,6 +3,7 @@ import { runInNewContext } from "node:vm";
 
 import { expect, test } from "vitest";
 
+import { fingerprintsOf } from "#core/aggregate/values/fingerprint.ts";
 import { decimalOf } from "#core/filter/decimal.ts";
 import { GroupCache } from "#event-store/postgres/search/row-groups/cache.ts";
 import { bytesOf, createColumn, encodeColumn } from "#event-store/postgres/search/row-groups/columns.ts";
@@ -69,11 +70,13 @@ function encodeGroups([, encode]: Kind, groups: number, events: number): readonl
   );
 }
 
-/** The memory that the cache counts for some groups, divided by what they really take. */
+/** The memory that the cache counts for some groups, divided by what they really take after a distinct count. */
 function countedShare(kind: Kind, stored: readonly Buffer[], events: number): number {
   const cache = new GroupCache();
   const before = usedBytes();
   fill(cache, kind, stored, events);
+  for (const { payloads } of cache.groups.values())
+    for (const column of payloads.values()) if (column?.codeBook) fingerprintsOf(column.codeBook);
   const used = usedBytes() - before;
   return cache.bytes / used;
 }

@@ -1,6 +1,7 @@
 import { randomInt } from "node:crypto";
 
-import { type CodeBook, FINGERPRINT_BYTES } from "#core/aggregate/values/fingerprint.ts";
+import { type CodeBook } from "#core/aggregate/columns.ts";
+import { FINGERPRINT_BYTES } from "#core/aggregate/values/fingerprint.ts";
 
 /** Unknown to producers, so that they cannot choose values that collide. */
 const SEED = randomInt(2 ** 31);

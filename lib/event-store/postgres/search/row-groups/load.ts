@@ -12,7 +12,7 @@ import { readTemporaryParts, type TemporaryGroup } from "./temporary-groups.ts";
 
 /** The limits of a statement: its groups, and its events times the parts of each. */
 const MAX_GROUPS = 256;
-const MAX_VALUES = 1_048_576;
+const MAX_VALUES = 524_288;
 /** A batch ends with the group at which its memory reaches this. */
 const BATCH_BYTES = MAX_CACHE_BYTES / 16;
 
