@@ -1,5 +1,9 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 
+import { Aggregation } from "#core/aggregate/aggregation.ts";
+import { planAggregation } from "#core/aggregate/query.ts";
+import { stored } from "#core/testing/event-sketch.ts";
+
 import { type Share } from "../tenants/shares.ts";
 import { createAggregateMemory, NoRoomError } from "./aggregate-memory.ts";
 
@@ -39,6 +43,23 @@ test("one call at a time is large, and smaller calls run beside it within their 
   await waiting;
   second.reserve(LARGE);
   expect(() => start("operator").reserve(LARGE)).toThrow(NoRoomError);
+});
+
+test("an aggregation that finds no room frees its arrays at once", () => {
+  const start = createServer();
+  start("operator").reserve(LARGE);
+  start("operator").reserve(32 * MIB);
+  const plan = planAggregation({ groupBy: ["id"], percentileOf: "data.v", distinct: "data.v" });
+  if (!plan.ok) throw new Error(plan.violations[0].description);
+  const aggregation = new Aggregation({ ...plan.value, reserveMemory: start("operator").reserve });
+  let before = 0;
+  expect(() => {
+    for (let n = 0; n < 100_000; n += 1) {
+      before = process.memoryUsage().arrayBuffers;
+      aggregation.addEvent(stored({ id: String(n % 100), data: `{"v": ${n}}` }));
+    }
+  }).toThrow(NoRoomError);
+  expect(before - process.memoryUsage().arrayBuffers).toBeGreaterThan(MIB / 2);
 });
 
 test("a call that has ended keeps no memory and gets none", () => {

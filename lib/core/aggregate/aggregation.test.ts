@@ -111,24 +111,6 @@ test("reads every element of an array and every field, and counts an event once"
   ).toMatchObject({ count: 2, sum: "3", missing: 1, notNumbers: 1 });
 });
 
-test("an aggregation that gets no more memory frees its arrays at once", () => {
-  const { plan } = start({ groupBy: ["id"], sum: "data.v", percentileOf: "data.v", distinct: "data.v" });
-  const aggregation = new Aggregation({
-    ...plan,
-    reserveMemory(bytes) {
-      if (bytes > 2_000_000) throw new Error("No room.");
-    },
-  });
-  let before = 0;
-  expect(() => {
-    for (let n = 0; ; n += 1) {
-      before = process.memoryUsage().arrayBuffers;
-      aggregation.addEvent(stored({ id: String(n % 100), data: `{"v": ${n}}` }));
-    }
-  }).toThrow("No room.");
-  expect(before - process.memoryUsage().arrayBuffers).toBeGreaterThan(500_000);
-});
-
 test("groups values as text, largest sum first", () => {
   const { groups } = addUp(
     { groupBy: ["data.v"], sum: "data.v" },
