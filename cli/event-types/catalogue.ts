@@ -1,5 +1,5 @@
 import { mayUseType } from "../../lib/frontend/event-types/used-paths.ts";
-import { describeVisibilityChange } from "../../lib/frontend/event-types/visibility.ts";
+import { countCancelled, describeVisibilityChange } from "../../lib/frontend/event-types/visibility.ts";
 import { type EventType, formatEventTypeName, type WeirEventTypeClient } from "../../sdk/event-types.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { Code, hasCode } from "../command/failure.ts";
@@ -108,7 +108,13 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
     // Without the list, the consequences are still named, but not counted.
     const all = await (ofTenants ??= listSubscriptions(client, "tenants/-")).catch(() => undefined);
     const receivers = all?.filter((each) => mayUseType(each, type));
-    impacts.set(type, [describeVisibilityChange(isPublic, receivers), ...(impacts.get(type) ?? [])]);
+    const cancelled = isPublic
+      ? undefined
+      : await countCancelled(client.eventTypes, formatEventTypeName(type));
+    impacts.set(type, [
+      describeVisibilityChange(isPublic, receivers, cancelled),
+      ...(impacts.get(type) ?? []),
+    ]);
   }
   const impactOn = (type: string): string[] => (impacts.get(type) ?? []).map((line) => `  ${line}`);
 

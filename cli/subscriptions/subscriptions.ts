@@ -2,7 +2,7 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
-import { describeRetried } from "../../lib/frontend/deliveries/backlog.ts";
+import { describeRetried, isHeld } from "../../lib/frontend/deliveries/backlog.ts";
 import { expectationKindOf } from "../../lib/frontend/deliveries/expectations.ts";
 import { duration, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -265,6 +265,11 @@ async function retryNow({ client, options, print }: Context<SelectionOptions>, i
     ? await client.deliveries.retrySelectedDeliveries({ subscription, selection })
     : await client.deliveries.retryWaitingDeliveries({ subscription });
   await print([response], `${describeRetried(response)}\n`);
+  if (response.waitingFor === "") return;
+  // The retry has succeeded, and its token may lack the scope to read.
+  const read = await client.subscriptions.getSubscription({ name: subscription }).catch(() => undefined);
+  if (read?.subscription && isHeld(read.subscription))
+    process.stderr.write(`To end that wait now, run: weir subscriptions resume ${subscription}\n`);
 }
 
 async function rotateSecret(

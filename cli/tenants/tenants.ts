@@ -189,6 +189,10 @@ async function update({ client, options, print }: Context<UpdateOptions>, id: st
     updateMask: { paths },
   });
   await print([tenant!], describeTenant(tenant!));
+  if (tenant!.effectiveLimits?.requestsPerSecond === 0)
+    process.stderr.write(
+      "A rate of 0 locks the tenant out: its portal, its tokens and its viewer tokens do not work. Its endpoints still get events.\n",
+    );
 }
 
 async function deleteTenant(context: Context<PlanOptions>, id: string): Promise<number> {

@@ -1,13 +1,12 @@
 import { formatConsumerName } from "#core/consumers/name.ts";
-import { countSkippedRecords } from "#postgres/accounting/unacknowledged-skips.ts";
 import { listGroups } from "#postgres/consumers/checkpoints.ts";
-import { listSkipped } from "#postgres/consumers/skips.ts";
 import { type Action } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { type StatusFinding, type Report, type Summary } from "../status/finding.ts";
 import { observedState, toConsumerMessage } from "./mappers.ts";
-import { type GroupLog, type SnapshotSources, takeSnapshot } from "./snapshot.ts";
+import { findSkipped, type Skipped } from "./skipped.ts";
+import { type SnapshotSources, takeSnapshot } from "./snapshot.ts";
 
 /** Finds the consumer groups that are not running, have a live worker with an error, or have skipped events that nobody has dealt with. */
 export async function checkConsumers(sources: SnapshotSources, signal: AbortSignal): Promise<Report> {
@@ -38,65 +37,36 @@ export async function checkConsumers(sources: SnapshotSources, signal: AbortSign
         since: control.desired === "RUNNING" ? undefined : control.changedAt,
         ...(lastError !== "" && { lastError }),
       });
-    if (group === sources.group) findings.push(...(await findSkipped(sources, snapshot.log, signal)));
+    const skipped = await findSkipped(sources, snapshot, signal);
+    if (skipped !== undefined) findings.push(toSkippedFinding(group, skipped));
   }
   return { findings, summaries };
 }
 
-async function findSkipped(
-  sources: SnapshotSources,
-  log: GroupLog | undefined,
-  signal: AbortSignal,
-): Promise<StatusFinding[]> {
-  const skipped = await countSkippedRecords(sources.database, signal);
-  if (skipped === 0n) return [];
+function toSkippedFinding(group: string, { records: skipped, storable }: Skipped): StatusFinding {
   const sentences = [
     `Some records of the event log were neither stored nor delivered: up to ${skipped.toLocaleString("en")}.`,
     "No sum is complete until you store them or acknowledge the skip.",
   ];
   const actions: Action[] = [];
-  if (log !== undefined) {
-    const { records, firstOffsets } = await findStorable(sources, log, signal);
+  if (storable !== undefined) {
+    const { records, firstOffsets } = storable;
     if (records < skipped)
       sentences.push(
         `The event log still has ${records === 0n ? "none" : records.toLocaleString("en")} of them.`,
       );
     const target = Array.from(firstOffsets, ([partition, offset]) => `${partition}=${offset}`).join();
-    const command = weirCommand(`consumers restart ${sources.group} --to ${target}`);
+    const command = weirCommand(`consumers restart ${group} --to ${target}`);
     if (records > 0n) actions.push({ purpose: "To store and deliver them", command });
   }
   actions.push({ purpose: "To do without them", command: weirCommand("audit --acknowledge-loss") });
-  return [
-    {
-      code: "EVENTS_SKIPPED",
-      status: "note",
-      resource: "",
-      check: "skipped events",
-      title: "Events were skipped",
-      message: sentences.join(" "),
-      actions,
-    },
-  ];
-}
-
-/** Counts the records of unacknowledged skips that the log still has, and finds the first of them in each partition. */
-async function findStorable(
-  sources: SnapshotSources,
-  { ranges }: GroupLog,
-  signal: AbortSignal,
-): Promise<{ readonly records: bigint; readonly firstOffsets: ReadonlyMap<number, bigint> }> {
-  const firstOffsets = new Map<number, bigint>();
-  let records = 0n;
-  for (const { partition, from, to, isAcknowledged } of await listSkipped(
-    sources.database,
-    sources,
-    signal,
-  )) {
-    const start = ranges.get(partition)?.start ?? to;
-    if (isAcknowledged || to <= start) continue;
-    const first = from > start ? from : start;
-    records += to - first;
-    firstOffsets.getOrInsert(partition, first);
-  }
-  return { records, firstOffsets };
+  return {
+    code: "EVENTS_SKIPPED",
+    status: "note",
+    resource: "",
+    check: "skipped events",
+    title: "Events were skipped",
+    message: sentences.join(" "),
+    actions,
+  };
 }

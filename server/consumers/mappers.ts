@@ -12,12 +12,14 @@ import {
   DesiredState,
   RestartStep,
   type SeekSchema,
+  type SkippedRecordsSchema,
 } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import { type GroupMember } from "#postgres/consumers/control.ts";
 import { type Restart, type Seek } from "#postgres/consumers/restarts.ts";
 
 import { fromMicros, toDuration } from "../rpc/mappers.ts";
+import { type Skipped } from "./skipped.ts";
 import { type GroupSnapshot, type GroupLog } from "./snapshot.ts";
 import { countLost, distanceOf } from "./restart-plan.ts";
 import { describeForeignMember } from "./restart-runner.ts";
@@ -89,7 +91,10 @@ export function findForeignMembers<T extends Pick<JoinedMember, "id" | "clientId
 }
 
 /** Converts a snapshot to its protobuf message. */
-export function toConsumerMessage(snapshot: GroupSnapshot): MessageInitShape<typeof ConsumerSchema> {
+export function toConsumerMessage(
+  snapshot: GroupSnapshot,
+  skipped?: Skipped,
+): MessageInitShape<typeof ConsumerSchema> {
   const { group, control, members, restart, checkpoints, log } = snapshot;
   const { desired, changedBy, changedAt } = control;
   const state = observedState(members, desired);
@@ -117,7 +122,16 @@ export function toConsumerMessage(snapshot: GroupSnapshot): MessageInitShape<typ
     ...(ageMs !== undefined && { oldestAge: toDuration(ageMs) }),
     unknown: describeUnknown(snapshot),
     strangers: findForeignMembers(log?.joined ?? [], members, snapshot.clientId).map(describeForeignMember),
+    ...(skipped && { skipped: toSkippedMessage(skipped) }),
   };
+}
+
+function toSkippedMessage({ records, storable }: Skipped): MessageInitShape<typeof SkippedRecordsSchema> {
+  const rewindOffsets = Array.from(storable?.firstOffsets ?? [], ([partition, offset]) => ({
+    partition,
+    offset,
+  }));
+  return { records, storableRecords: storable?.records, rewindOffsets };
 }
 
 function describeUnknown({ log, logError }: GroupSnapshot): string {

@@ -19,6 +19,7 @@ import { takeSnapshot, type GroupRecord } from "./snapshot.ts";
 import { type ControlRequest, notFound, superseded, readControlRequest, commandRejected } from "./request.ts";
 import { createDoAndWait } from "./wait.ts";
 import { DESIRED, toConsumerMessage } from "./mappers.ts";
+import { findSkipped } from "./skipped.ts";
 import { createRestartConsumer } from "./restart-consumer.ts";
 import { type RestartRunner } from "./restart-runner.ts";
 
@@ -54,7 +55,8 @@ export function createConsumerAdmin(
     group: string,
     signal: AbortSignal,
   ): Promise<MessageInitShape<typeof ConsumerSchema>> {
-    return toConsumerMessage(await takeSnapshot(sources, group, signal));
+    const snapshot = await takeSnapshot(sources, group, signal);
+    return toConsumerMessage(snapshot, await findSkipped(sources, snapshot, signal));
   }
 
   const maxWaiting = config.admin.concurrency + config.admin.queue;

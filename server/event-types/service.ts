@@ -4,6 +4,7 @@ import { formatEventTypeName, parseEventTypeName } from "#core/event-types/name.
 import { quote } from "#core/violations.ts";
 import { EventTypeSchema, type EventTypeService } from "#gen/weir/v1/event_type_pb.ts";
 import { whyNotASchema } from "#json-schema/not-a-schema.ts";
+import { countUnfinishedOfType } from "#postgres/deliveries/private-types.ts";
 import { deleteDescription, findDescription, saveDescription } from "#postgres/event-types/descriptions.ts";
 import { createSemaphore } from "#runtime/semaphore.ts";
 import { auditCleared, auditKey } from "../audit/interceptor.ts";
@@ -93,7 +94,14 @@ export function createEventTypeService(
           after: toMessage(saved, count),
         };
         const cleared = findCleared(EventTypeSchema, updateMask?.paths ?? [], versions);
-        return { eventType: versions.after, clearedFields: auditCleared(context, cleared) };
+        const response = { eventType: versions.after, clearedFields: auditCleared(context, cleared) };
+        if (!validateOnly || saved.public || !description.public) return response;
+        const unfinished = await withPermit(context, () => countUnfinishedOfType(database, type));
+        return {
+          ...response,
+          cancelledDeliveries: unfinished.count,
+          cancelledDeliveriesCapped: unfinished.isCapped,
+        };
       }
       throw etagMismatch(type);
     },

@@ -118,7 +118,9 @@ function toHealthMessage(
 ): MessageInitShape<typeof SubscriptionHealthSchema> {
   const { subscription, queue, failures, missingKey, backlog, failed, countLimit, catchUp, lateness } = view;
   const lastErrorAt = failures?.lastErrorAt ?? null;
-  const holdUntil = withoutStaleHolds(queue.circuit ?? CLOSED_CIRCUIT, Date.now()).holdUntil ?? 0;
+  const circuit = withoutStaleHolds(queue.circuit ?? CLOSED_CIRCUIT, Date.now());
+  const { holdUntil = 0, retriesHeldUntil = 0 } = circuit;
+  const nextProbeAt = circuit.state === "CLOSED" ? 0 : Math.max(holdUntil, retriesHeldUntil);
   return {
     backlog: BigInt(backlog),
     backlogCapped: view.isBacklogCapped,
@@ -160,6 +162,7 @@ function toHealthMessage(
       circuit: CircuitState[queue.circuit?.state ?? "CLOSED"],
       lane: Lane[queue.lane],
       holdTime: holdUntil > Date.now() ? fromMillis(holdUntil) : undefined,
+      nextProbeTime: nextProbeAt > Date.now() ? fromMillis(nextProbeAt) : undefined,
       worker: tenantIdOf(context) === undefined ? (view.worker ?? "") : "",
     }),
     ...(missingKey !== null && {

@@ -58,7 +58,12 @@ test("weir tenants creates, lists and revokes tokens", async () => {
 
 test("weir tenants sets limits, and deletes a tenant only when it is told to", async () => {
   await run("tenants update big --display-name Big --set-limit tails=0 --set-limit tests_per_minute=99");
-  await run("tenants update big --set-limit tails=default");
+  const locked = await run("tenants update big --set-limit requests_per_second=0");
+  expect(locked.stderr).toContain("locks the tenant out");
+  const unlocked = await run(
+    "tenants update big --set-limit tails=default --set-limit requests_per_second=default",
+  );
+  expect(unlocked.stderr).toBe("");
   expect(await outputOf("tenants get big")).toMatch(
     /Name +Big[^]*tails +10\n[^]*tests_per_minute +99 +set for this tenant/,
   );

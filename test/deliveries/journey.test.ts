@@ -476,7 +476,9 @@ describe("retry-now", () => {
     await expect
       .poll(() => weir(`subscriptions get ${hook.name}`))
       .toMatch(/^State .*(circuit open|disabled|throttled)/m);
-    expect(await weir(`subscriptions retry-now ${hook.name}`)).toContain(reason);
+    const printed = await weir(`subscriptions retry-now ${hook.name}`);
+    expect(printed).toContain(reason);
+    expect(commandsIn(printed)).toEqual(status === 410 ? [] : [`subscriptions resume ${hook.name}`]);
     await weir(`subscriptions delete ${hook.name} --yes`);
   });
 });

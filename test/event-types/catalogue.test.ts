@@ -267,7 +267,8 @@ describe("weir types", () => {
     }
     const plan = async (file: object, ...flags: string[]): Promise<string> =>
       (await types("push", folderWith({ "a.json": file }), "--dry-run", ...flags)).stdout;
-    const loss = "The type becomes private.* 1 subscription of 1 tenant stops getting it.* are cancelled";
+    const loss =
+      "The type becomes private.* 1 subscription of 1 tenant stops getting it.* are cancelled.* 0 deliveries";
     expect(await plan({ type: "shared" })).toMatch(new RegExp(loss));
     expect(await plan({ type: "opened", public: true }, "--prune")).toMatch(
       new RegExp(`The type becomes public[^]*Remove the description of shared\n +${loss}`),

@@ -177,7 +177,7 @@ describe("the audit trail", () => {
         .map((entry) => `${entry.principal} ${entry.method} ${entry.result}`)
         .toSorted();
     await expect
-      .poll(() => found("leaked"))
+      .poll(() => found("Leaked"))
       .toEqual([
         "leaked-100% weir.admin.v1.ConsumerAdminService/PauseConsumer SCOPE_MISSING",
         `leaked-100% ${METHOD} SCOPE_MISSING`,

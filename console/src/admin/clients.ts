@@ -1,11 +1,13 @@
 import { createClient } from "@connectrpc/connect";
 
+import { AccountingService } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
 import { ConsumerAdminService } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { ErasureService } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { OutboxAdminService } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
+import { EventTypeService } from "#gen/weir/v1/event_type_pb.ts";
 import { SourceService } from "#gen/weir/v1/source_pb.ts";
 import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
@@ -14,11 +16,13 @@ import { isNotFound } from "../api/errors.ts";
 
 /** Clients for actions. Reads use queries instead, so that they refresh. */
 export const api = {
+  accounting: createClient(AccountingService, transport),
   apiKeys: createClient(ApiKeyService, transport),
   consumers: createClient(ConsumerAdminService, transport),
   deadLetters: createClient(DeadLetterAdminService, transport),
   deliveries: createClient(DeliveryService, transport),
   erasures: createClient(ErasureService, transport),
+  eventTypes: createClient(EventTypeService, transport),
   outboxes: createClient(OutboxAdminService, transport),
   sources: createClient(SourceService, transport),
   subscriptions: createClient(SubscriptionService, transport),
@@ -35,10 +39,10 @@ export async function allPages<Page extends { readonly nextPageToken: string }>(
   return pages;
 }
 
-/** The caller's own subscriptions, or those of the tenant `parent`. Only with `includeExpectations` may they lack a destination. */
+/** The caller's own subscriptions, or those of the tenant `parent`. Each has a destination. */
 export async function listAllSubscriptions(
   signal: AbortSignal | undefined,
-  query: { readonly parent?: string; readonly includeExpectations?: true } = {},
+  query: { readonly parent?: string } = {},
 ): Promise<readonly Subscription[]> {
   const pages = await allPages((paging) =>
     api.subscriptions.listSubscriptions({ ...paging, ...query }, signal && { signal }),

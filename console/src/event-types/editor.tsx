@@ -1,14 +1,13 @@
 import { create } from "@bufbuild/protobuf";
-import { createClient } from "@connectrpc/connect";
 import { useMutation } from "@tanstack/react-query";
 import { ListChecks, WandSparkles } from "lucide-react";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
 import { EventTypeSchema } from "#gen/weir/v1/event_type_pb.ts";
-import { type CheckEventsResponse, type EventType, EventTypeService } from "#sdk/event-types.ts";
+import { type CheckEventsResponse, type EventType } from "#sdk/event-types.ts";
+import { api } from "../admin/clients.ts";
 import { EventName } from "../admin/values.tsx";
-import { transport } from "../api/client.ts";
 import { APP_URL } from "../api/environment.ts";
 import { unlessNotFound } from "../api/errors.ts";
 import { formatCount, plural } from "../lib/format.ts";
@@ -26,9 +25,9 @@ import { useEdit } from "../ui/forms/use-edit.tsx";
 import { useReadOnce } from "../ui/use-read-once.ts";
 import { useSubmit } from "../ui/forms/use-submit.ts";
 import { typeHref } from "./labels.tsx";
-import { findTenantReceivers, VisibilityChange } from "./receivers.tsx";
+import { planVisibility, VisibilityChange } from "./receivers.tsx";
 
-const client = createClient(EventTypeService, transport);
+const client = api.eventTypes;
 
 const close = (): void => setParams({ edit: undefined });
 
@@ -113,14 +112,14 @@ function Form(props: { readonly original: EventType }) {
       {dialog === "visibility" && (
         <ConfirmDialog
           title={`Make ${type} ${visibility}`}
-          plan={() => findTenantReceivers(type)}
+          plan={() => planVisibility(original, draft.public)}
           phrase={visibility}
           action={`Save and make ${visibility}`}
           // A failure belongs next to the fields.
           run={async () => save.submit()}
           onClose={dismiss}
         >
-          {(receivers) => <VisibilityChange isPublic={draft.public} receivers={receivers} />}
+          {(plan) => <VisibilityChange isPublic={draft.public} plan={plan} />}
         </ConfirmDialog>
       )}
       <div className="admin-split">
@@ -170,7 +169,7 @@ function RemoveDialog({
       description="This also removes its schema, example and labels, and cannot be undone. Its events stay."
       plan={async () => {
         const stored = await read(name);
-        return { stored, receivers: stored.public ? await findTenantReceivers(type) : [] };
+        return { stored, visibility: stored.public ? await planVisibility(stored, false) : undefined };
       }}
       blocked={({ stored }) => (stored.etag === "" ? "The description has already been removed." : undefined)}
       phrase="remove"
@@ -182,9 +181,7 @@ function RemoveDialog({
       }}
       onClose={onClose}
     >
-      {({ stored, receivers }) =>
-        stored.public && <VisibilityChange isPublic={false} receivers={receivers} />
-      }
+      {({ visibility }) => visibility && <VisibilityChange isPublic={false} plan={visibility} />}
     </ConfirmDialog>
   );
 }

@@ -1,15 +1,11 @@
-import { createClient } from "@connectrpc/connect";
-
-import { EventTypeService } from "#sdk/event-types.ts";
-import { queryClient, transport } from "../api/client.ts";
+import { api } from "../admin/clients.ts";
+import { queryClient } from "../api/client.ts";
 import { fieldsOf, type SchemaField } from "./fields.ts";
 import { namesType } from "./named-types.ts";
 
 const MAX_PAGES = 5;
 /** The conditions on the type in a filter that is still being typed, and so cannot be parsed as a whole. */
 const TYPE_CONDITIONS = /(?<![\w.-]|NOT )type\s*=\s*(?:"(?:[^"\\]|\\.)*"|[^\s()]+)/g;
-
-const client = createClient(EventTypeService, transport);
 
 /**
  * The payload fields to suggest in a filter: those of the types that it names, or else of all described types. Resolves
@@ -38,7 +34,7 @@ async function readFields() {
   const types = [];
   let pageToken = "";
   for (let page = 0; page < MAX_PAGES && (page === 0 || pageToken !== ""); page += 1) {
-    const response = await client.listEventTypes({ describedOnly: true, pageSize: 200, pageToken });
+    const response = await api.eventTypes.listEventTypes({ describedOnly: true, pageSize: 200, pageToken });
     for (const { type, schema } of response.eventTypes)
       types.push({ type, fields: fieldsOf(schema).filter(({ isInMap }) => !isInMap) });
     pageToken = response.nextPageToken;

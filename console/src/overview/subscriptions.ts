@@ -1,11 +1,8 @@
-import { createClient } from "@connectrpc/connect";
 import { type UseQueryResult } from "@tanstack/react-query";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { isExpectation } from "#frontend/deliveries/expectations.ts";
-import { EventTypeService } from "#sdk/event-types.ts";
 import { allPages, api } from "../admin/clients.ts";
-import { transport } from "../api/client.ts";
 import { usePacedQuery } from "../api/paced-query.ts";
 import { useMissingScope } from "../auth/session.ts";
 import { formatCount } from "../lib/format.ts";
@@ -25,7 +22,7 @@ export interface TenantSubscriptions {
 }
 
 const { listSubscriptions } = api.subscriptions;
-const { listEventTypes } = createClient(EventTypeService, transport);
+const { listEventTypes } = api.eventTypes;
 
 /** It has no data unless the token may read subscriptions. */
 export function useOwnSubscriptions(): UseQueryResult<OwnSubscriptions> {

@@ -1,12 +1,7 @@
-import { createClient } from "@connectrpc/connect";
 import { skipToken, useQuery } from "@tanstack/react-query";
 
 import { type Recovery, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
-import { EventTypeService } from "#sdk/event-types.ts";
 import { allPages, api, listAllSubscriptions } from "../admin/clients.ts";
-import { transport } from "../api/client.ts";
-
-const eventTypes = createClient(EventTypeService, transport);
 
 /** The tenant's endpoints, with their health. */
 export function useEndpoints() {
@@ -22,7 +17,7 @@ export function useCatalogue() {
   return useQuery({
     queryKey: ["catalogue"],
     async queryFn({ signal }) {
-      const pages = await allPages((paging) => eventTypes.listEventTypes(paging, { signal }));
+      const pages = await allPages((paging) => api.eventTypes.listEventTypes(paging, { signal }));
       return pages.flatMap((page) => page.eventTypes);
     },
     staleTime: 60_000,

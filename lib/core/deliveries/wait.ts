@@ -11,10 +11,8 @@ const OBSTACLES = {
   DISABLED: "The subscription is disabled, so nothing is sent until it is resumed.",
   CREDENTIALS_MISSING:
     "The subscription's origin changed, so nothing is sent until its credentials are entered again.",
-  CIRCUIT_OPEN:
-    "The subscription's circuit is open, so only probes are sent until one succeeds or the subscription is resumed.",
-  THROTTLED:
-    "The endpoint has asked Weir to wait, so nothing is sent until that wait ends or the subscription is resumed.",
+  CIRCUIT_OPEN: "The subscription's circuit is open, so only probes are sent until one succeeds.",
+  THROTTLED: "The endpoint has asked Weir to wait, so nothing is sent until that wait ends.",
   RECOVERY: "A catch-up, cancellation or undo is running, and the deliveries that it affects wait for it.",
 } as const;
 

@@ -35,6 +35,11 @@ export const CANCELLATION_INCOMPLETE =
 export const UNDO_SKIPS =
   "An undo skips events that the subscription's filter no longer matches. To get those back, widen that filter first.";
 
+/** Whether an active subscription holds back its deliveries because of its endpoint's responses. Resuming it ends that hold. */
+export function isHeld({ condition }: Subscription): boolean {
+  return condition?.code === "CIRCUIT_OPEN" || condition?.code === "THROTTLED";
+}
+
 /** Says how many retries were brought forward, whether more are left, and why they are not sent yet. */
 export function describeRetried({
   count,

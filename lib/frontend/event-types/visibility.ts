@@ -1,5 +1,27 @@
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { type WeirEventTypeClient } from "#sdk/event-types.ts";
 import { plural } from "../amounts.ts";
+
+/** How many deliveries are cancelled if a type becomes private. If the count is capped, there are more. */
+export interface CancelledDeliveries {
+  readonly count: number;
+  readonly isCapped: boolean;
+}
+
+/** Asks how many deliveries making a type private would cancel. Returns undefined if the server does not say. */
+export async function countCancelled(
+  eventTypes: WeirEventTypeClient["eventTypes"],
+  name: string,
+): Promise<CancelledDeliveries | undefined> {
+  const request = {
+    eventType: { name, public: false },
+    updateMask: { paths: ["public"] },
+    validateOnly: true,
+  };
+  const response = await eventTypes.updateEventType(request).catch(() => undefined);
+  if (response?.cancelledDeliveries === undefined) return undefined;
+  return { count: response.cancelledDeliveries, isCapped: response.cancelledDeliveriesCapped };
+}
 
 /**
  * Says what it means for tenants that a type becomes public or private.
@@ -9,18 +31,25 @@ import { plural } from "../amounts.ts";
 export function describeVisibilityChange(
   isPublic: boolean,
   receivers: readonly Pick<Subscription, "name">[] | undefined,
+  cancelled: CancelledDeliveries | undefined,
 ): string {
   const access = isPublic
     ? "The type becomes public, so each tenant can read its own events of this type, including those that are already stored."
     : "The type becomes private, so tenants can no longer read its events.";
-  if (receivers?.length === 0) return `${access} No tenant subscribes to it.`;
+  const loss = isPublic ? "" : describeLoss(cancelled);
+  // A subscription keeps its unfinished deliveries when its filter changes.
+  if (receivers?.length === 0) return `${access} No tenant subscribes to it.${cancelled?.count ? loss : ""}`;
   const tenants = new Set(receivers?.map(({ name }) => name.split("/")[1]));
   const who = receivers
     ? `${plural(receivers.length, "subscription")} of ${plural(tenants.size, "tenant")}`
     : "Each tenant's subscription that matches it";
   const verb = `${isPublic ? "start" : "stop"}${(receivers?.length ?? 1) === 1 ? "s" : ""}`;
-  const loss = isPublic
-    ? ""
-    : " Tenants' unfinished deliveries of this type are cancelled, and the tenants are not told.";
   return `${access} ${who} ${verb} getting it.${loss}`;
+}
+
+function describeLoss(cancelled: CancelledDeliveries | undefined): string {
+  const rule = " Tenants' unfinished deliveries of this type are cancelled, and the tenants are not told.";
+  if (cancelled === undefined) return rule;
+  const { count, isCapped } = cancelled;
+  return `${rule} At the moment, that is ${isCapped ? "more than " : ""}${plural(count, "delivery", "deliveries")}.`;
 }

@@ -73,7 +73,7 @@ export async function endEntry(
 
 /**
  * Lists up to `limit` entries, newest first. If `before` is given, only entries with a lower id are listed. If `principal`
- * is given, only those whose principal contains it.
+ * is given, only those whose principal contains it, ignoring case.
  *
  * @throws QueryTimeoutError if the query exceeds the pool's statement timeout.
  */
@@ -91,7 +91,10 @@ export async function listEntries(
     .where(
       and(
         before === undefined ? undefined : lt(auditEntries.id, before),
-        principal ? sql`strpos(${auditEntries.principal}, ${sanitize(principal)}) > 0` : undefined,
+        // The column's own collation has no case beyond ASCII.
+        principal
+          ? sql`strpos(lower(${auditEntries.principal} collate "default"), lower(${sanitize(principal)})) > 0`
+          : undefined,
       ),
     )
     .orderBy(desc(auditEntries.id))

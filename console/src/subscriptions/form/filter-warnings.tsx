@@ -1,15 +1,14 @@
 import { createClient } from "@connectrpc/connect";
 import { useQuery } from "@tanstack/react-query";
 
-import { EventTypeService } from "#sdk/event-types.ts";
 import { findPayloadWarning } from "#frontend/event-types/payload-warning.ts";
 import { unknownTypeWarnings } from "#frontend/event-types/unknown-types.ts";
 import { SearchService } from "#sdk/index.ts";
+import { api } from "../../admin/clients.ts";
 import { transport } from "../../api/client.ts";
 import { Notice } from "../../ui/feedback.tsx";
 import { useDebounced } from "../../lib/use-debounced.ts";
 
-const client = { eventTypes: createClient(EventTypeService, transport) };
 const search = createClient(SearchService, transport);
 
 /** Warns if a filter names an unknown type, or does not fit recent payloads. Says nothing about what it cannot read. */
@@ -19,7 +18,7 @@ export function FilterWarnings(props: { readonly filter: string; readonly tenant
   const filter = useDebounced(props.filter);
   const { data: warnings = [] } = useQuery({
     queryKey: ["unknown types", filter, isForTenant],
-    queryFn: ({ signal }) => unknownTypeWarnings(client, filter, { isForTenant, signal }),
+    queryFn: ({ signal }) => unknownTypeWarnings(api, filter, { isForTenant, signal }),
   });
   const { data: payloadWarning } = useQuery({
     queryKey: ["payload warning", filter, tenant],

@@ -36,7 +36,8 @@ export type ListAuditEntriesRequest = Message<"weir.admin.v1.ListAuditEntriesReq
   pageToken: string;
 
   /**
-   * Only entries whose principal contains this text. The search reads entries, newest first, until the page is full.
+   * Only entries whose principal contains this text, ignoring case. The search reads entries, newest first, until the
+   * page is full.
    *
    * @generated from field: string principal = 3;
    */

@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/consumer.proto.
  */
 export const file_weir_admin_v1_consumer: GenFile = /*@__PURE__*/
-  fileDesc("Chx3ZWlyL2FkbWluL3YxL2NvbnN1bWVyLnByb3RvEg13ZWlyLmFkbWluLnYxIt8DCghDb25zdW1lchIMCgRuYW1lGAEgASgJEjIKDWRlc2lyZWRfc3RhdGUYAiABKA4yGy53ZWlyLmFkbWluLnYxLkRlc2lyZWRTdGF0ZRI0Cg5vYnNlcnZlZF9zdGF0ZRgDIAEoDjIcLndlaXIuYWRtaW4udjEuQ29uc3VtZXJTdGF0ZRISCgpnZW5lcmF0aW9uGAQgASgDEi4KB21lbWJlcnMYBSADKAsyHS53ZWlyLmFkbWluLnYxLkNvbnN1bWVyTWVtYmVyEi8KB3Jlc3RhcnQYBiABKAsyHi53ZWlyLmFkbWluLnYxLkNvbnN1bWVyUmVzdGFydBI0CgpwYXJ0aXRpb25zGAcgAygLMiAud2Vpci5hZG1pbi52MS5Db25zdW1lclBhcnRpdGlvbhISCgpjaGFuZ2VkX2J5GAggASgJEi8KC2NoYW5nZV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCgNsYWcYCiABKANIAIgBARItCgpvbGRlc3RfYWdlGAsgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg8KB3Vua25vd24YDCABKAkSEQoJc3RyYW5nZXJzGA0gAygJQgYKBF9sYWcihwIKDkNvbnN1bWVyTWVtYmVyEg4KBndvcmtlchgBIAEoCRIrCgVzdGF0ZRgCIAEoDjIcLndlaXIuYWRtaW4udjEuQ29uc3VtZXJTdGF0ZRIMCgRnb25lGAMgASgIEhIKCmdlbmVyYXRpb24YBCABKAMSEgoKcGFydGl0aW9ucxgFIAMoBRIPCgdyZWNvcmRzGAYgASgDEg0KBWVycm9yGAcgASgJEi4KCnN0YXJ0X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjIKDmhlYXJ0YmVhdF90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKVAgoRQ29uc3VtZXJQYXJ0aXRpb24SDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgFEhYKCWNvbW1pdHRlZBgDIAEoA0gAiAEBEhMKBnN0b3JlZBgEIAEoA0gBiAEBEhYKCWxvZ19zdGFydBgFIAEoA0gCiAEBEhQKB2xvZ19lbmQYBiABKANIA4gBARIQCgNsYWcYByABKANIBIgBARIXCgpkaXZlcmdlbmNlGAggASgDSAWIAQESDgoGd29ya2VyGAkgASgJQgwKCl9jb21taXR0ZWRCCQoHX3N0b3JlZEIMCgpfbG9nX3N0YXJ0QgoKCF9sb2dfZW5kQgYKBF9sYWdCDQoLX2RpdmVyZ2VuY2Ui9AEKD0NvbnN1bWVyUmVzdGFydBIoCgRzdGVwGAEgASgOMhoud2Vpci5hZG1pbi52MS5SZXN0YXJ0U3RlcBINCgVlcnJvchgCIAEoCRIiCgVzZWVrcxgDIAMoCzITLndlaXIuYWRtaW4udjEuU2VlaxISCgpnZW5lcmF0aW9uGAQgASgDEhIKCnN0YXJ0ZWRfYnkYBSABKAkSLgoKc3RhcnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIrYBCgRTZWVrEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoBRIRCgRmcm9tGAMgASgDSACIAQESCgoCdG8YBCABKAMSEQoJbG9nX3N0YXJ0GAUgASgDEg8KB2xvZ19lbmQYBiABKAMSDwoHc2tpcHBlZBgHIAEoAxIQCghyZXBlYXRlZBgIIAEoAxIPCgdzdW1tYXJ5GAkgASgJEgwKBGxvc3QYCiABKANCBwoFX2Zyb20iFgoUTGlzdENvbnN1bWVyc1JlcXVlc3QiQwoVTGlzdENvbnN1bWVyc1Jlc3BvbnNlEioKCWNvbnN1bWVycxgBIAMoCzIXLndlaXIuYWRtaW4udjEuQ29uc3VtZXIiIgoSR2V0Q29uc3VtZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkiQAoTR2V0Q29uc3VtZXJSZXNwb25zZRIpCghjb25zdW1lchgBIAEoCzIXLndlaXIuYWRtaW4udjEuQ29uc3VtZXIiTQoUUGF1c2VDb25zdW1lclJlcXVlc3QSDAoEbmFtZRgBIAEoCRInCgR3YWl0GAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIn4KFVBhdXNlQ29uc3VtZXJSZXNwb25zZRIPCgdjaGFuZ2VkGAEgASgIEikKBGZyb20YAiABKA4yGy53ZWlyLmFkbWluLnYxLkRlc2lyZWRTdGF0ZRIpCghjb25zdW1lchgDIAEoCzIXLndlaXIuYWRtaW4udjEuQ29uc3VtZXIiTgoVUmVzdW1lQ29uc3VtZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSJwoEd2FpdBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJ/ChZSZXN1bWVDb25zdW1lclJlc3BvbnNlEg8KB2NoYW5nZWQYASABKAgSKQoEZnJvbRgCIAEoDjIbLndlaXIuYWRtaW4udjEuRGVzaXJlZFN0YXRlEikKCGNvbnN1bWVyGAMgASgLMhcud2Vpci5hZG1pbi52MS5Db25zdW1lciJMChNTdG9wQ29uc3VtZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSJwoEd2FpdBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJ9ChRTdG9wQ29uc3VtZXJSZXNwb25zZRIPCgdjaGFuZ2VkGAEgASgIEikKBGZyb20YAiABKA4yGy53ZWlyLmFkbWluLnYxLkRlc2lyZWRTdGF0ZRIpCghjb25zdW1lchgDIAEoCzIXLndlaXIuYWRtaW4udjEuQ29uc3VtZXIiTQoUU3RhcnRDb25zdW1lclJlcXVlc3QSDAoEbmFtZRgBIAEoCRInCgR3YWl0GAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIn4KFVN0YXJ0Q29uc3VtZXJSZXNwb25zZRIPCgdjaGFuZ2VkGAEgASgIEikKBGZyb20YAiABKA4yGy53ZWlyLmFkbWluLnYxLkRlc2lyZWRTdGF0ZRIpCghjb25zdW1lchgDIAEoCzIXLndlaXIuYWRtaW4udjEuQ29uc3VtZXIi6wIKFlJlc3RhcnRDb25zdW1lclJlcXVlc3QSDAoEbmFtZRgBIAEoCRItCgZzdG9yZWQYAiABKAsyGy53ZWlyLmFkbWluLnYxLlN0b3JlZFRhcmdldEgAEjEKCGVhcmxpZXN0GAMgASgLMh0ud2Vpci5hZG1pbi52MS5FYXJsaWVzdFRhcmdldEgAEi0KBmxhdGVzdBgEIAEoCzIbLndlaXIuYWRtaW4udjEuTGF0ZXN0VGFyZ2V0SAASKgoEdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABIxCghleHBsaWNpdBgGIAEoCzIdLndlaXIuYWRtaW4udjEuRXhwbGljaXRUYXJnZXRIABInCgR3YWl0GAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKB2RyeV9ydW4YCCABKAhIAYgBAUIICgZ0YXJnZXRCCgoIX2RyeV9ydW4iDgoMU3RvcmVkVGFyZ2V0IhAKDkVhcmxpZXN0VGFyZ2V0Ig4KDExhdGVzdFRhcmdldCJBCg5FeHBsaWNpdFRhcmdldBIvCgdvZmZzZXRzGAEgAygLMh4ud2Vpci5hZG1pbi52MS5QYXJ0aXRpb25PZmZzZXQiQwoPUGFydGl0aW9uT2Zmc2V0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoBRIOCgZvZmZzZXQYAyABKAMieQoXUmVzdGFydENvbnN1bWVyUmVzcG9uc2USIgoFc2Vla3MYASADKAsyEy53ZWlyLmFkbWluLnYxLlNlZWsSKQoIY29uc3VtZXIYAiABKAsyFy53ZWlyLmFkbWluLnYxLkNvbnN1bWVyEg8KB2RyeV9ydW4YAyABKAgiSQoXQ2xlYXJDaGVja3BvaW50c1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgdkcnlfcnVuGAIgASgISACIAQFCCgoIX2RyeV9ydW4iXgoYQ2xlYXJDaGVja3BvaW50c1Jlc3BvbnNlEjEKB2NsZWFyZWQYASADKAsyIC53ZWlyLmFkbWluLnYxLkNsZWFyZWRDaGVja3BvaW50Eg8KB2RyeV9ydW4YAiABKAgiewoRQ2xlYXJlZENoZWNrcG9pbnQSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgFEhMKBnN0b3JlZBgDIAEoA0gAiAEBEhYKCWNvbW1pdHRlZBgEIAEoA0gBiAEBQgkKB19zdG9yZWRCDAoKX2NvbW1pdHRlZCqbAQoMRGVzaXJlZFN0YXRlEh0KGURFU0lSRURfU1RBVEVfVU5TUEVDSUZJRUQQABIZChVERVNJUkVEX1NUQVRFX1JVTk5JTkcQARIYChRERVNJUkVEX1NUQVRFX1BBVVNFRBACEhkKFURFU0lSRURfU1RBVEVfU1RPUFBFRBADEhwKGERFU0lSRURfU1RBVEVfUkVTVEFSVElORxAEKvMBCg1Db25zdW1lclN0YXRlEh4KGkNPTlNVTUVSX1NUQVRFX1VOU1BFQ0lGSUVEEAASGwoXQ09OU1VNRVJfU1RBVEVfU1RBUlRJTkcQARIaChZDT05TVU1FUl9TVEFURV9SVU5OSU5HEAISGgoWQ09OU1VNRVJfU1RBVEVfUEFVU0lORxADEhkKFUNPTlNVTUVSX1NUQVRFX1BBVVNFRBAEEhsKF0NPTlNVTUVSX1NUQVRFX1NUT1BQSU5HEAUSGgoWQ09OU1VNRVJfU1RBVEVfU1RPUFBFRBAGEhkKFUNPTlNVTUVSX1NUQVRFX0ZBSUxFRBAHKpYBCgtSZXN0YXJ0U3RlcBIcChhSRVNUQVJUX1NURVBfVU5TUEVDSUZJRUQQABIZChVSRVNUQVJUX1NURVBfRFJBSU5JTkcQARIXChNSRVNUQVJUX1NURVBfTU9WSU5HEAISGQoVUkVTVEFSVF9TVEVQX1NUQVJUSU5HEAMSGgoWUkVTVEFSVF9TVEVQX0NPTVBMRVRFRBAEMosHChRDb25zdW1lckFkbWluU2VydmljZRJtCg1MaXN0Q29uc3VtZXJzEiMud2Vpci5hZG1pbi52MS5MaXN0Q29uc3VtZXJzUmVxdWVzdBokLndlaXIuYWRtaW4udjEuTGlzdENvbnN1bWVyc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJnCgtHZXRDb25zdW1lchIhLndlaXIuYWRtaW4udjEuR2V0Q29uc3VtZXJSZXF1ZXN0GiIud2Vpci5hZG1pbi52MS5HZXRDb25zdW1lclJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJrCg1QYXVzZUNvbnN1bWVyEiMud2Vpci5hZG1pbi52MS5QYXVzZUNvbnN1bWVyUmVxdWVzdBokLndlaXIuYWRtaW4udjEuUGF1c2VDb25zdW1lclJlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGUSbgoOUmVzdW1lQ29uc3VtZXISJC53ZWlyLmFkbWluLnYxLlJlc3VtZUNvbnN1bWVyUmVxdWVzdBolLndlaXIuYWRtaW4udjEuUmVzdW1lQ29uc3VtZXJSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEmgKDFN0b3BDb25zdW1lchIiLndlaXIuYWRtaW4udjEuU3RvcENvbnN1bWVyUmVxdWVzdBojLndlaXIuYWRtaW4udjEuU3RvcENvbnN1bWVyUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZRJrCg1TdGFydENvbnN1bWVyEiMud2Vpci5hZG1pbi52MS5TdGFydENvbnN1bWVyUmVxdWVzdBokLndlaXIuYWRtaW4udjEuU3RhcnRDb25zdW1lclJlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGUScQoPUmVzdGFydENvbnN1bWVyEiUud2Vpci5hZG1pbi52MS5SZXN0YXJ0Q29uc3VtZXJSZXF1ZXN0GiYud2Vpci5hZG1pbi52MS5SZXN0YXJ0Q29uc3VtZXJSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEnQKEENsZWFyQ2hlY2twb2ludHMSJi53ZWlyLmFkbWluLnYxLkNsZWFyQ2hlY2twb2ludHNSZXF1ZXN0Gicud2Vpci5hZG1pbi52MS5DbGVhckNoZWNrcG9pbnRzUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_options]);
+  fileDesc("Chx3ZWlyL2FkbWluL3YxL2NvbnN1bWVyLnByb3RvEg13ZWlyLmFkbWluLnYxIo8ECghDb25zdW1lchIMCgRuYW1lGAEgASgJEjIKDWRlc2lyZWRfc3RhdGUYAiABKA4yGy53ZWlyLmFkbWluLnYxLkRlc2lyZWRTdGF0ZRI0Cg5vYnNlcnZlZF9zdGF0ZRgDIAEoDjIcLndlaXIuYWRtaW4udjEuQ29uc3VtZXJTdGF0ZRISCgpnZW5lcmF0aW9uGAQgASgDEi4KB21lbWJlcnMYBSADKAsyHS53ZWlyLmFkbWluLnYxLkNvbnN1bWVyTWVtYmVyEi8KB3Jlc3RhcnQYBiABKAsyHi53ZWlyLmFkbWluLnYxLkNvbnN1bWVyUmVzdGFydBI0CgpwYXJ0aXRpb25zGAcgAygLMiAud2Vpci5hZG1pbi52MS5Db25zdW1lclBhcnRpdGlvbhISCgpjaGFuZ2VkX2J5GAggASgJEi8KC2NoYW5nZV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCgNsYWcYCiABKANIAIgBARItCgpvbGRlc3RfYWdlGAsgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg8KB3Vua25vd24YDCABKAkSEQoJc3RyYW5nZXJzGA0gAygJEi4KB3NraXBwZWQYDiABKAsyHS53ZWlyLmFkbWluLnYxLlNraXBwZWRSZWNvcmRzQgYKBF9sYWcijQEKDlNraXBwZWRSZWNvcmRzEg8KB3JlY29yZHMYASABKAMSHQoQc3RvcmFibGVfcmVjb3JkcxgCIAEoA0gAiAEBEjYKDnJld2luZF9vZmZzZXRzGAMgAygLMh4ud2Vpci5hZG1pbi52MS5QYXJ0aXRpb25PZmZzZXRCEwoRX3N0b3JhYmxlX3JlY29yZHMihwIKDkNvbnN1bWVyTWVtYmVyEg4KBndvcmtlchgBIAEoCRIrCgVzdGF0ZRgCIAEoDjIcLndlaXIuYWRtaW4udjEuQ29uc3VtZXJTdGF0ZRIMCgRnb25lGAMgASgIEhIKCmdlbmVyYXRpb24YBCABKAMSEgoKcGFydGl0aW9ucxgFIAMoBRIPCgdyZWNvcmRzGAYgASgDEg0KBWVycm9yGAcgASgJEi4KCnN0YXJ0X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjIKDmhlYXJ0YmVhdF90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKVAgoRQ29uc3VtZXJQYXJ0aXRpb24SDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgFEhYKCWNvbW1pdHRlZBgDIAEoA0gAiAEBEhMKBnN0b3JlZBgEIAEoA0gBiAEBEhYKCWxvZ19zdGFydBgFIAEoA0gCiAEBEhQKB2xvZ19lbmQYBiABKANIA4gBARIQCgNsYWcYByABKANIBIgBARIXCgpkaXZlcmdlbmNlGAggASgDSAWIAQESDgoGd29ya2VyGAkgASgJQgwKCl9jb21taXR0ZWRCCQoHX3N0b3JlZEIMCgpfbG9nX3N0YXJ0QgoKCF9sb2dfZW5kQgYKBF9sYWdCDQoLX2RpdmVyZ2VuY2Ui9AEKD0NvbnN1bWVyUmVzdGFydBIoCgRzdGVwGAEgASgOMhoud2Vpci5hZG1pbi52MS5SZXN0YXJ0U3RlcBINCgVlcnJvchgCIAEoCRIiCgVzZWVrcxgDIAMoCzITLndlaXIuYWRtaW4udjEuU2VlaxISCgpnZW5lcmF0aW9uGAQgASgDEhIKCnN0YXJ0ZWRfYnkYBSABKAkSLgoKc3RhcnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIrYBCgRTZWVrEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoBRIRCgRmcm9tGAMgASgDSACIAQESCgoCdG8YBCABKAMSEQoJbG9nX3N0YXJ0GAUgASgDEg8KB2xvZ19lbmQYBiABKAMSDwoHc2tpcHBlZBgHIAEoAxIQCghyZXBlYXRlZBgIIAEoAxIPCgdzdW1tYXJ5GAkgASgJEgwKBGxvc3QYCiABKANCBwoFX2Zyb20iFgoUTGlzdENvbnN1bWVyc1JlcXVlc3QiQwoVTGlzdENvbnN1bWVyc1Jlc3BvbnNlEioKCWNvbnN1bWVycxgBIAMoCzIXLndlaXIuYWRtaW4udjEuQ29uc3VtZXIiIgoSR2V0Q29uc3VtZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkiQAoTR2V0Q29uc3VtZXJSZXNwb25zZRIpCghjb25zdW1lchgBIAEoCzIXLndlaXIuYWRtaW4udjEuQ29uc3VtZXIiTQoUUGF1c2VDb25zdW1lclJlcXVlc3QSDAoEbmFtZRgBIAEoCRInCgR3YWl0GAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIn4KFVBhdXNlQ29uc3VtZXJSZXNwb25zZRIPCgdjaGFuZ2VkGAEgASgIEikKBGZyb20YAiABKA4yGy53ZWlyLmFkbWluLnYxLkRlc2lyZWRTdGF0ZRIpCghjb25zdW1lchgDIAEoCzIXLndlaXIuYWRtaW4udjEuQ29uc3VtZXIiTgoVUmVzdW1lQ29uc3VtZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSJwoEd2FpdBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJ/ChZSZXN1bWVDb25zdW1lclJlc3BvbnNlEg8KB2NoYW5nZWQYASABKAgSKQoEZnJvbRgCIAEoDjIbLndlaXIuYWRtaW4udjEuRGVzaXJlZFN0YXRlEikKCGNvbnN1bWVyGAMgASgLMhcud2Vpci5hZG1pbi52MS5Db25zdW1lciJMChNTdG9wQ29uc3VtZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSJwoEd2FpdBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJ9ChRTdG9wQ29uc3VtZXJSZXNwb25zZRIPCgdjaGFuZ2VkGAEgASgIEikKBGZyb20YAiABKA4yGy53ZWlyLmFkbWluLnYxLkRlc2lyZWRTdGF0ZRIpCghjb25zdW1lchgDIAEoCzIXLndlaXIuYWRtaW4udjEuQ29uc3VtZXIiTQoUU3RhcnRDb25zdW1lclJlcXVlc3QSDAoEbmFtZRgBIAEoCRInCgR3YWl0GAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIn4KFVN0YXJ0Q29uc3VtZXJSZXNwb25zZRIPCgdjaGFuZ2VkGAEgASgIEikKBGZyb20YAiABKA4yGy53ZWlyLmFkbWluLnYxLkRlc2lyZWRTdGF0ZRIpCghjb25zdW1lchgDIAEoCzIXLndlaXIuYWRtaW4udjEuQ29uc3VtZXIi6wIKFlJlc3RhcnRDb25zdW1lclJlcXVlc3QSDAoEbmFtZRgBIAEoCRItCgZzdG9yZWQYAiABKAsyGy53ZWlyLmFkbWluLnYxLlN0b3JlZFRhcmdldEgAEjEKCGVhcmxpZXN0GAMgASgLMh0ud2Vpci5hZG1pbi52MS5FYXJsaWVzdFRhcmdldEgAEi0KBmxhdGVzdBgEIAEoCzIbLndlaXIuYWRtaW4udjEuTGF0ZXN0VGFyZ2V0SAASKgoEdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABIxCghleHBsaWNpdBgGIAEoCzIdLndlaXIuYWRtaW4udjEuRXhwbGljaXRUYXJnZXRIABInCgR3YWl0GAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKB2RyeV9ydW4YCCABKAhIAYgBAUIICgZ0YXJnZXRCCgoIX2RyeV9ydW4iDgoMU3RvcmVkVGFyZ2V0IhAKDkVhcmxpZXN0VGFyZ2V0Ig4KDExhdGVzdFRhcmdldCJBCg5FeHBsaWNpdFRhcmdldBIvCgdvZmZzZXRzGAEgAygLMh4ud2Vpci5hZG1pbi52MS5QYXJ0aXRpb25PZmZzZXQiQwoPUGFydGl0aW9uT2Zmc2V0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoBRIOCgZvZmZzZXQYAyABKAMieQoXUmVzdGFydENvbnN1bWVyUmVzcG9uc2USIgoFc2Vla3MYASADKAsyEy53ZWlyLmFkbWluLnYxLlNlZWsSKQoIY29uc3VtZXIYAiABKAsyFy53ZWlyLmFkbWluLnYxLkNvbnN1bWVyEg8KB2RyeV9ydW4YAyABKAgiSQoXQ2xlYXJDaGVja3BvaW50c1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgdkcnlfcnVuGAIgASgISACIAQFCCgoIX2RyeV9ydW4iXgoYQ2xlYXJDaGVja3BvaW50c1Jlc3BvbnNlEjEKB2NsZWFyZWQYASADKAsyIC53ZWlyLmFkbWluLnYxLkNsZWFyZWRDaGVja3BvaW50Eg8KB2RyeV9ydW4YAiABKAgiewoRQ2xlYXJlZENoZWNrcG9pbnQSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgFEhMKBnN0b3JlZBgDIAEoA0gAiAEBEhYKCWNvbW1pdHRlZBgEIAEoA0gBiAEBQgkKB19zdG9yZWRCDAoKX2NvbW1pdHRlZCqbAQoMRGVzaXJlZFN0YXRlEh0KGURFU0lSRURfU1RBVEVfVU5TUEVDSUZJRUQQABIZChVERVNJUkVEX1NUQVRFX1JVTk5JTkcQARIYChRERVNJUkVEX1NUQVRFX1BBVVNFRBACEhkKFURFU0lSRURfU1RBVEVfU1RPUFBFRBADEhwKGERFU0lSRURfU1RBVEVfUkVTVEFSVElORxAEKvMBCg1Db25zdW1lclN0YXRlEh4KGkNPTlNVTUVSX1NUQVRFX1VOU1BFQ0lGSUVEEAASGwoXQ09OU1VNRVJfU1RBVEVfU1RBUlRJTkcQARIaChZDT05TVU1FUl9TVEFURV9SVU5OSU5HEAISGgoWQ09OU1VNRVJfU1RBVEVfUEFVU0lORxADEhkKFUNPTlNVTUVSX1NUQVRFX1BBVVNFRBAEEhsKF0NPTlNVTUVSX1NUQVRFX1NUT1BQSU5HEAUSGgoWQ09OU1VNRVJfU1RBVEVfU1RPUFBFRBAGEhkKFUNPTlNVTUVSX1NUQVRFX0ZBSUxFRBAHKpYBCgtSZXN0YXJ0U3RlcBIcChhSRVNUQVJUX1NURVBfVU5TUEVDSUZJRUQQABIZChVSRVNUQVJUX1NURVBfRFJBSU5JTkcQARIXChNSRVNUQVJUX1NURVBfTU9WSU5HEAISGQoVUkVTVEFSVF9TVEVQX1NUQVJUSU5HEAMSGgoWUkVTVEFSVF9TVEVQX0NPTVBMRVRFRBAEMosHChRDb25zdW1lckFkbWluU2VydmljZRJtCg1MaXN0Q29uc3VtZXJzEiMud2Vpci5hZG1pbi52MS5MaXN0Q29uc3VtZXJzUmVxdWVzdBokLndlaXIuYWRtaW4udjEuTGlzdENvbnN1bWVyc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJnCgtHZXRDb25zdW1lchIhLndlaXIuYWRtaW4udjEuR2V0Q29uc3VtZXJSZXF1ZXN0GiIud2Vpci5hZG1pbi52MS5HZXRDb25zdW1lclJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJrCg1QYXVzZUNvbnN1bWVyEiMud2Vpci5hZG1pbi52MS5QYXVzZUNvbnN1bWVyUmVxdWVzdBokLndlaXIuYWRtaW4udjEuUGF1c2VDb25zdW1lclJlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGUSbgoOUmVzdW1lQ29uc3VtZXISJC53ZWlyLmFkbWluLnYxLlJlc3VtZUNvbnN1bWVyUmVxdWVzdBolLndlaXIuYWRtaW4udjEuUmVzdW1lQ29uc3VtZXJSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEmgKDFN0b3BDb25zdW1lchIiLndlaXIuYWRtaW4udjEuU3RvcENvbnN1bWVyUmVxdWVzdBojLndlaXIuYWRtaW4udjEuU3RvcENvbnN1bWVyUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZRJrCg1TdGFydENvbnN1bWVyEiMud2Vpci5hZG1pbi52MS5TdGFydENvbnN1bWVyUmVxdWVzdBokLndlaXIuYWRtaW4udjEuU3RhcnRDb25zdW1lclJlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGUScQoPUmVzdGFydENvbnN1bWVyEiUud2Vpci5hZG1pbi52MS5SZXN0YXJ0Q29uc3VtZXJSZXF1ZXN0GiYud2Vpci5hZG1pbi52MS5SZXN0YXJ0Q29uc3VtZXJSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEnQKEENsZWFyQ2hlY2twb2ludHMSJi53ZWlyLmFkbWluLnYxLkNsZWFyQ2hlY2twb2ludHNSZXF1ZXN0Gicud2Vpci5hZG1pbi52MS5DbGVhckNoZWNrcG9pbnRzUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
  * A consumer group.
@@ -113,6 +113,14 @@ export type Consumer = Message<"weir.admin.v1.Consumer"> & {
    * @generated from field: repeated string strangers = 13;
    */
   strangers: string[];
+
+  /**
+   * The records that the group has skipped, until a reset stores them or AccountingService.AcknowledgeLoss is called.
+   * Absent if there are none, and for a group that does not store this installation's events.
+   *
+   * @generated from field: weir.admin.v1.SkippedRecords skipped = 14;
+   */
+  skipped?: SkippedRecords | undefined;
 };
 
 /**
@@ -121,6 +129,41 @@ export type Consumer = Message<"weir.admin.v1.Consumer"> & {
  */
 export const ConsumerSchema: GenMessage<Consumer> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_consumer, 0);
+
+/**
+ * Records that a consumer group has skipped. Their events were neither stored nor delivered.
+ *
+ * @generated from message weir.admin.v1.SkippedRecords
+ */
+export type SkippedRecords = Message<"weir.admin.v1.SkippedRecords"> & {
+  /**
+   * How many there are, at most.
+   *
+   * @generated from field: int64 records = 1;
+   */
+  records: bigint;
+
+  /**
+   * How many of them the event log still has. Absent if the log is unavailable.
+   *
+   * @generated from field: optional int64 storable_records = 2;
+   */
+  storableRecords?: bigint | undefined;
+
+  /**
+   * The offsets to which RestartConsumer must move the group to store those that the log still has.
+   *
+   * @generated from field: repeated weir.admin.v1.PartitionOffset rewind_offsets = 3;
+   */
+  rewindOffsets: PartitionOffset[];
+};
+
+/**
+ * Describes the message weir.admin.v1.SkippedRecords.
+ * Use `create(SkippedRecordsSchema)` to create a new message.
+ */
+export const SkippedRecordsSchema: GenMessage<SkippedRecords> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_consumer, 1);
 
 /**
  * A worker process, as a member of a group.
@@ -164,7 +207,8 @@ export type ConsumerMember = Message<"weir.admin.v1.ConsumerMember"> & {
   partitions: number[];
 
   /**
-   * How many records the worker has stored since it started.
+   * How many records the worker has read since it started. That includes duplicates, dead letters and records that it
+   * read again after a reset.
    *
    * @generated from field: int64 records = 6;
    */
@@ -197,7 +241,7 @@ export type ConsumerMember = Message<"weir.admin.v1.ConsumerMember"> & {
  * Use `create(ConsumerMemberSchema)` to create a new message.
  */
 export const ConsumerMemberSchema: GenMessage<ConsumerMember> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 1);
+  messageDesc(file_weir_admin_v1_consumer, 2);
 
 /**
  * A group's progress in one partition. Unknown values are absent, never 0.
@@ -276,7 +320,7 @@ export type ConsumerPartition = Message<"weir.admin.v1.ConsumerPartition"> & {
  * Use `create(ConsumerPartitionSchema)` to create a new message.
  */
 export const ConsumerPartitionSchema: GenMessage<ConsumerPartition> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 2);
+  messageDesc(file_weir_admin_v1_consumer, 3);
 
 /**
  * An offset reset of a consumer group, started by RestartConsumer.
@@ -339,7 +383,7 @@ export type ConsumerRestart = Message<"weir.admin.v1.ConsumerRestart"> & {
  * Use `create(ConsumerRestartSchema)` to create a new message.
  */
 export const ConsumerRestartSchema: GenMessage<ConsumerRestart> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 3);
+  messageDesc(file_weir_admin_v1_consumer, 4);
 
 /**
  * An offset change for one partition. Every field except `from` is always known, so a number that protobuf JSON omits
@@ -425,7 +469,7 @@ export type Seek = Message<"weir.admin.v1.Seek"> & {
  * Use `create(SeekSchema)` to create a new message.
  */
 export const SeekSchema: GenMessage<Seek> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 4);
+  messageDesc(file_weir_admin_v1_consumer, 5);
 
 /**
  * The request of ListConsumers.
@@ -440,7 +484,7 @@ export type ListConsumersRequest = Message<"weir.admin.v1.ListConsumersRequest">
  * Use `create(ListConsumersRequestSchema)` to create a new message.
  */
 export const ListConsumersRequestSchema: GenMessage<ListConsumersRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 5);
+  messageDesc(file_weir_admin_v1_consumer, 6);
 
 /**
  * The response of ListConsumers.
@@ -461,7 +505,7 @@ export type ListConsumersResponse = Message<"weir.admin.v1.ListConsumersResponse
  * Use `create(ListConsumersResponseSchema)` to create a new message.
  */
 export const ListConsumersResponseSchema: GenMessage<ListConsumersResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 6);
+  messageDesc(file_weir_admin_v1_consumer, 7);
 
 /**
  * The request of GetConsumer.
@@ -482,7 +526,7 @@ export type GetConsumerRequest = Message<"weir.admin.v1.GetConsumerRequest"> & {
  * Use `create(GetConsumerRequestSchema)` to create a new message.
  */
 export const GetConsumerRequestSchema: GenMessage<GetConsumerRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 7);
+  messageDesc(file_weir_admin_v1_consumer, 8);
 
 /**
  * The response of GetConsumer.
@@ -503,7 +547,7 @@ export type GetConsumerResponse = Message<"weir.admin.v1.GetConsumerResponse"> &
  * Use `create(GetConsumerResponseSchema)` to create a new message.
  */
 export const GetConsumerResponseSchema: GenMessage<GetConsumerResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 8);
+  messageDesc(file_weir_admin_v1_consumer, 9);
 
 /**
  * The request of PauseConsumer.
@@ -532,7 +576,7 @@ export type PauseConsumerRequest = Message<"weir.admin.v1.PauseConsumerRequest">
  * Use `create(PauseConsumerRequestSchema)` to create a new message.
  */
 export const PauseConsumerRequestSchema: GenMessage<PauseConsumerRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 9);
+  messageDesc(file_weir_admin_v1_consumer, 10);
 
 /**
  * The response of PauseConsumer.
@@ -567,7 +611,7 @@ export type PauseConsumerResponse = Message<"weir.admin.v1.PauseConsumerResponse
  * Use `create(PauseConsumerResponseSchema)` to create a new message.
  */
 export const PauseConsumerResponseSchema: GenMessage<PauseConsumerResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 10);
+  messageDesc(file_weir_admin_v1_consumer, 11);
 
 /**
  * The request of ResumeConsumer.
@@ -596,7 +640,7 @@ export type ResumeConsumerRequest = Message<"weir.admin.v1.ResumeConsumerRequest
  * Use `create(ResumeConsumerRequestSchema)` to create a new message.
  */
 export const ResumeConsumerRequestSchema: GenMessage<ResumeConsumerRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 11);
+  messageDesc(file_weir_admin_v1_consumer, 12);
 
 /**
  * The response of ResumeConsumer.
@@ -631,7 +675,7 @@ export type ResumeConsumerResponse = Message<"weir.admin.v1.ResumeConsumerRespon
  * Use `create(ResumeConsumerResponseSchema)` to create a new message.
  */
 export const ResumeConsumerResponseSchema: GenMessage<ResumeConsumerResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 12);
+  messageDesc(file_weir_admin_v1_consumer, 13);
 
 /**
  * The request of StopConsumer.
@@ -660,7 +704,7 @@ export type StopConsumerRequest = Message<"weir.admin.v1.StopConsumerRequest"> &
  * Use `create(StopConsumerRequestSchema)` to create a new message.
  */
 export const StopConsumerRequestSchema: GenMessage<StopConsumerRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 13);
+  messageDesc(file_weir_admin_v1_consumer, 14);
 
 /**
  * The response of StopConsumer.
@@ -695,7 +739,7 @@ export type StopConsumerResponse = Message<"weir.admin.v1.StopConsumerResponse">
  * Use `create(StopConsumerResponseSchema)` to create a new message.
  */
 export const StopConsumerResponseSchema: GenMessage<StopConsumerResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 14);
+  messageDesc(file_weir_admin_v1_consumer, 15);
 
 /**
  * The request of StartConsumer.
@@ -724,7 +768,7 @@ export type StartConsumerRequest = Message<"weir.admin.v1.StartConsumerRequest">
  * Use `create(StartConsumerRequestSchema)` to create a new message.
  */
 export const StartConsumerRequestSchema: GenMessage<StartConsumerRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 15);
+  messageDesc(file_weir_admin_v1_consumer, 16);
 
 /**
  * The response of StartConsumer.
@@ -759,7 +803,7 @@ export type StartConsumerResponse = Message<"weir.admin.v1.StartConsumerResponse
  * Use `create(StartConsumerResponseSchema)` to create a new message.
  */
 export const StartConsumerResponseSchema: GenMessage<StartConsumerResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 16);
+  messageDesc(file_weir_admin_v1_consumer, 17);
 
 /**
  * The request of RestartConsumer.
@@ -843,7 +887,7 @@ export type RestartConsumerRequest = Message<"weir.admin.v1.RestartConsumerReque
  * Use `create(RestartConsumerRequestSchema)` to create a new message.
  */
 export const RestartConsumerRequestSchema: GenMessage<RestartConsumerRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 17);
+  messageDesc(file_weir_admin_v1_consumer, 18);
 
 /**
  * Resume at the checkpoints.
@@ -858,7 +902,7 @@ export type StoredTarget = Message<"weir.admin.v1.StoredTarget"> & {
  * Use `create(StoredTargetSchema)` to create a new message.
  */
 export const StoredTargetSchema: GenMessage<StoredTarget> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 18);
+  messageDesc(file_weir_admin_v1_consumer, 19);
 
 /**
  * Resume at the log start.
@@ -873,7 +917,7 @@ export type EarliestTarget = Message<"weir.admin.v1.EarliestTarget"> & {
  * Use `create(EarliestTargetSchema)` to create a new message.
  */
 export const EarliestTargetSchema: GenMessage<EarliestTarget> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 19);
+  messageDesc(file_weir_admin_v1_consumer, 20);
 
 /**
  * Resume at the log end.
@@ -888,7 +932,7 @@ export type LatestTarget = Message<"weir.admin.v1.LatestTarget"> & {
  * Use `create(LatestTargetSchema)` to create a new message.
  */
 export const LatestTargetSchema: GenMessage<LatestTarget> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 20);
+  messageDesc(file_weir_admin_v1_consumer, 21);
 
 /**
  * Resume at the given offsets. Partitions that are not listed keep their current offset.
@@ -909,7 +953,7 @@ export type ExplicitTarget = Message<"weir.admin.v1.ExplicitTarget"> & {
  * Use `create(ExplicitTargetSchema)` to create a new message.
  */
 export const ExplicitTargetSchema: GenMessage<ExplicitTarget> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 21);
+  messageDesc(file_weir_admin_v1_consumer, 22);
 
 /**
  * An offset in a partition.
@@ -944,7 +988,7 @@ export type PartitionOffset = Message<"weir.admin.v1.PartitionOffset"> & {
  * Use `create(PartitionOffsetSchema)` to create a new message.
  */
 export const PartitionOffsetSchema: GenMessage<PartitionOffset> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 22);
+  messageDesc(file_weir_admin_v1_consumer, 23);
 
 /**
  * The response of RestartConsumer.
@@ -979,7 +1023,7 @@ export type RestartConsumerResponse = Message<"weir.admin.v1.RestartConsumerResp
  * Use `create(RestartConsumerResponseSchema)` to create a new message.
  */
 export const RestartConsumerResponseSchema: GenMessage<RestartConsumerResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 23);
+  messageDesc(file_weir_admin_v1_consumer, 24);
 
 /**
  * The request of ClearCheckpoints.
@@ -1007,7 +1051,7 @@ export type ClearCheckpointsRequest = Message<"weir.admin.v1.ClearCheckpointsReq
  * Use `create(ClearCheckpointsRequestSchema)` to create a new message.
  */
 export const ClearCheckpointsRequestSchema: GenMessage<ClearCheckpointsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 24);
+  messageDesc(file_weir_admin_v1_consumer, 25);
 
 /**
  * The response of ClearCheckpoints.
@@ -1035,7 +1079,7 @@ export type ClearCheckpointsResponse = Message<"weir.admin.v1.ClearCheckpointsRe
  * Use `create(ClearCheckpointsResponseSchema)` to create a new message.
  */
 export const ClearCheckpointsResponseSchema: GenMessage<ClearCheckpointsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 25);
+  messageDesc(file_weir_admin_v1_consumer, 26);
 
 /**
  * A cleared checkpoint.
@@ -1077,7 +1121,7 @@ export type ClearedCheckpoint = Message<"weir.admin.v1.ClearedCheckpoint"> & {
  * Use `create(ClearedCheckpointSchema)` to create a new message.
  */
 export const ClearedCheckpointSchema: GenMessage<ClearedCheckpoint> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_consumer, 26);
+  messageDesc(file_weir_admin_v1_consumer, 27);
 
 /**
  * The state that a group should be in.
