@@ -12,6 +12,7 @@ import { type Facet } from "#sdk/index.ts";
 import { CSP_NONCE } from "../api/environment.ts";
 import { tokenize } from "../ui/highlighted.tsx";
 import { complete } from "./completion.ts";
+import { toPlainMessage } from "../ui/message.tsx";
 import { problemsOf } from "./conditions.ts";
 import { FILTER_SYNTAX, PLACEHOLDER } from "./syntax.ts";
 
@@ -99,7 +100,10 @@ function underline({ doc }: EditorState): DecorationSet {
   const marks = problemsOf(doc.toString())
     .filter(({ from, to }) => from >= 0 && to > from)
     .map(({ from, to, message }) =>
-      Decoration.mark({ class: "filter-error", attributes: { title: message } }).range(from, to),
+      Decoration.mark({ class: "filter-error", attributes: { title: toPlainMessage(message) } }).range(
+        from,
+        to,
+      ),
     );
   return Decoration.set(marks, true);
 }

@@ -7,6 +7,7 @@ import { type FocusEvent, useEffect, useEffectEvent, useRef, useState } from "re
 import { type Facet } from "#sdk/index.ts";
 import { useKeys } from "../lib/keys.ts";
 import { Highlighted } from "../ui/highlighted.tsx";
+import { Message } from "../ui/message.tsx";
 import { problemsOf } from "./conditions.ts";
 import { FILTER_SYNTAX, PLACEHOLDER } from "./syntax.ts";
 
@@ -135,7 +136,7 @@ export function FilterBox({ label, value, facets = [], onChange, onSubmit, onLea
         <kbd aria-hidden>/</kbd>
       </div>
       <p className="text-danger" role="status">
-        {problem}
+        {problem !== undefined && <Message text={problem} />}
       </p>
     </div>
   );

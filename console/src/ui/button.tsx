@@ -2,6 +2,7 @@ import { Check, Copy, LoaderCircle, type LucideIcon } from "lucide-react";
 import { type ComponentProps, type MouseEvent, useEffect, useState } from "react";
 
 import { type Scope, useMissingScope } from "../auth/session.ts";
+import { toPlainMessage } from "./message.tsx";
 import { copyText, toast } from "./toast.tsx";
 import { Tooltip } from "./tooltip.tsx";
 
@@ -23,7 +24,7 @@ interface ButtonProps extends ComponentProps<"button"> {
 export function Button(props: ButtonProps) {
   const { variant = "default", size = "default", icon, label, scope, disabledReason, ...rest } = props;
   const { busy = false, disabled = false, className = "", children, onClick, ...native } = rest;
-  const reason = useMissingScope(scope) ?? disabledReason;
+  const reason = useMissingScope(scope) ?? (disabledReason && toPlainMessage(disabledReason));
   const isDisabled = disabled || busy || reason !== undefined;
   const Icon = busy ? LoaderCircle : icon;
   function refuse(event: MouseEvent): void {

@@ -7,6 +7,7 @@ import { IS_PORTAL } from "../api/environment.ts";
 import { limitDelayOf, messageOf } from "../api/errors.ts";
 import { formatDuration } from "../lib/format.ts";
 import { Button } from "./button.tsx";
+import { Message } from "./message.tsx";
 
 /** The meaning of a colour. */
 export type Tone = "neutral" | "info" | "success" | "warning" | "danger";
@@ -69,7 +70,7 @@ export function ErrorNotice({
   const { code, reason, message: original } = weirErrorOf(error) ?? {};
   // An operator can look up the server's own message by its code.
   const showsReason = !IS_PORTAL && reason !== undefined && messageOf(error) === original;
-  const [first, ...further] = message.split("\n");
+  const [first = "", ...further] = message.split("\n");
   // It does not count down, because a screen reader would read the alert again every second.
   const wait =
     delayMs === undefined || waitedFor === error
@@ -82,10 +83,12 @@ export function ErrorNotice({
   );
   return (
     <Notice tone="danger" action={retry}>
-      {first} {showsReason && <span className="notice-code">{reason}</span>}
+      <Message text={first} /> {showsReason && <span className="notice-code">{reason}</span>}
       {delayMs !== undefined && <div>{wait ?? "You can try again now."}</div>}
       {further.map((line, index) => (
-        <div key={index}>{line}</div>
+        <div key={index}>
+          <Message text={line} />
+        </div>
       ))}
     </Notice>
   );

@@ -16,6 +16,7 @@ import { href, setParams, useParams, useUrlState } from "../../lib/url-state.ts"
 import { Button } from "../../ui/button.tsx";
 import { EmptyState, Notice } from "../../ui/feedback.tsx";
 import { Select } from "../../ui/forms/fields.tsx";
+import { Message } from "../../ui/message.tsx";
 import { Page } from "../../ui/page.tsx";
 import { AccountContext } from "../account.tsx";
 import { useCatalogue } from "../queries.ts";
@@ -76,7 +77,9 @@ export default function EventsPage() {
         </Notice>
       )}
       {problem !== undefined ? (
-        <Notice tone="danger">{problem.message} To search for the text itself, put it in quotes.</Notice>
+        <Notice tone="danger">
+          <Message text={problem.message} /> To search for the text itself, put it in quotes.
+        </Notice>
       ) : view.isLive ? (
         <LiveResults view={view} title="Live" />
       ) : (

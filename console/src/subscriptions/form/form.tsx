@@ -13,6 +13,7 @@ import { href } from "../../lib/url-state.ts";
 import { Button } from "../../ui/button.tsx";
 import { ErrorNotice } from "../../ui/feedback.tsx";
 import { Segmented, TextField } from "../../ui/forms/fields.tsx";
+import { Message } from "../../ui/message.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { UnsavedGuard } from "../../ui/forms/unsaved-guard.tsx";
@@ -202,8 +203,11 @@ function EventFields({
         <label>Filter</label>
         <FilterBox label="Filter" value={draft.filter} onChange={(filter) => change({ filter })} />
         <p className={filterError === undefined ? "muted" : "text-danger"}>
-          {filterError ??
-            `Applies to events ${draft.startTime ? "from the start time" : "stored from now"} on. An empty filter matches every event.`}
+          {filterError === undefined ? (
+            `Applies to events ${draft.startTime ? "from the start time" : "stored from now"} on. An empty filter matches every event.`
+          ) : (
+            <Message text={filterError} />
+          )}
         </p>
         <DroppedSource stored={original?.filter ?? ""} filter={draft.filter} />
         {original && <BacklogStays stored={original} filter={draft.filter} />}

@@ -1,5 +1,7 @@
 import { type ComponentProps, type ReactNode, useId } from "react";
 
+import { Message } from "../message.tsx";
+
 interface FieldProps {
   readonly label: ReactNode;
   readonly hint?: ReactNode;
@@ -37,7 +39,7 @@ function useField<Props extends FieldProps & { readonly mono?: boolean }>(props:
       {element}
       {note !== undefined && (
         <p id={`${id}-note`} className={error === undefined ? "muted" : "text-danger"}>
-          {note}
+          {error === undefined ? hint : <Message text={error} />}
         </p>
       )}
     </div>
