@@ -6,8 +6,9 @@ import { type Browser, type Frame, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
-import { button } from "../support/console/admin.ts";
-import { openPage } from "../support/console/fixture.ts";
+import { button, expectText } from "../support/console/admin.ts";
+import { openPage, screenshot } from "../support/console/fixture.ts";
+import { sql } from "../support/server/poison.ts";
 import { usePortal } from "./portal.ts";
 
 const NO_ACCOUNT = "This page needs a link from your account";
@@ -312,6 +313,72 @@ describe.each(STORAGES)("with storage $storage, a page that changes src", ({ ori
     await frameOf(page).waitForFunction("window.wentBack");
     await expectAccounts(page).toEqual(["cat"]);
     expect(frameOf(page).url()).not.toContain("#token=");
+  });
+});
+
+describe("a link that ends", () => {
+  /** Opens the form for a new endpoint, in a page that notes the portal's messages, with a link of the given lifetime. */
+  async function fillForm(tenant: string, seconds = 3_600n) {
+    const parent = `tenants/${tenant}`;
+    const { portalUrl } = await operator().tenants.createTenantToken({ parent, ttl: { seconds } });
+    customers = [];
+    const page = await open(settings("no name"));
+    await page.evaluate(
+      `document.documentElement.append(Object.assign(document.createElement("iframe"), { src: "${portalUrl}" }))`,
+    );
+    const frame = page.frameLocator("iframe");
+    await button(frame, "Add endpoint").click();
+    await frame.getByLabel("Endpoint URL").fill(`${SITE}/typed`);
+    return { page, frame };
+  }
+
+  async function expire(tenant: string): Promise<void> {
+    await sql(
+      suite.weir,
+      `update admin.tenant_token set expires_at = now() - interval '1 min' where tenant = '${tenant}'`,
+    );
+    // A change of the tenant makes the server read its tokens again.
+    await operator().tenants.updateTenant({ tenant: { name: `tenants/${tenant}`, displayName: "Expired" } });
+  }
+
+  it("warns of that while a form is half filled, and leaves the form there until the user continues", async () => {
+    const { page, frame } = await fillForm("typist", 290n);
+    await expectText(frame, "Save your changes before then");
+    await expire("typist");
+    await button(frame, "Add endpoint").click();
+    await expectText(frame, "nothing more can be saved");
+    await screenshot(page, "portal-expired-form");
+    expect(await frame.getByLabel("Endpoint URL").inputValue()).toBe(`${SITE}/typed`);
+    expect(await finalMessages(page)).toBe(0);
+    await button(frame, "Continue").click();
+    await expectMessages(page).toBe(1);
+    expect(await frame.getByLabel("Endpoint URL").count()).toBe(0);
+  });
+
+  it("leaves a new secret there until the user has saved it", async () => {
+    const { page, frame } = await fillForm("reader");
+    expect(await frame.getByText("This link expires").count()).toBe(0);
+    await button(frame, "Add endpoint").click();
+    await button(frame, "I have saved it").click();
+    await button(frame, "More actions").click();
+    await frame.getByRole("menuitem", { name: "Rotate signing key…" }).click();
+    await frame.getByLabel("Type rotate to confirm").fill("rotate");
+    await button(frame, "Rotate key").click();
+    await button(frame, "I have saved it").waitFor();
+    await expire("reader");
+    await expectText(frame, "nothing more can be saved");
+    await expectText(frame.getByRole("dialog"), "whsec_");
+    expect(await finalMessages(page)).toBe(0);
+    await button(frame, "I have saved it").click();
+    await expectMessages(page).toBe(1);
+  });
+
+  it("leaves nothing there if it was revoked", async () => {
+    const { page, frame } = await fillForm("revoked");
+    await operator().tenants.deleteTenantTokens({ parent: "tenants/revoked" });
+    await button(frame, "Add endpoint").click();
+    await expectMessages(page).toBe(1);
+    expect(await frame.getByLabel("Endpoint URL").count()).toBe(0);
   });
 });
 

@@ -1,6 +1,7 @@
 import { Code, ConnectError, type Transport } from "@connectrpc/connect";
 import { MutationCache, QueryCache, QueryClient } from "@tanstack/react-query";
 
+import { weirErrorOf } from "#sdk/index.ts";
 import { createTransport } from "#sdk/rpc/transport.ts";
 import { expireSession, session } from "../auth/session.ts";
 import { API_URL } from "./environment.ts";
@@ -21,7 +22,8 @@ async function watchForExpiry<T>(call: () => Promise<T>): Promise<T> {
     return await call();
   } catch (error) {
     const { code, rawMessage } = ConnectError.from(error);
-    if (code === Code.Unauthenticated) expireSession(token, rawMessage);
+    if (code === Code.Unauthenticated)
+      expireSession(token, rawMessage, weirErrorOf(error)?.reason === "TOKEN_EXPIRED");
     throw error;
   }
 }

@@ -15,6 +15,7 @@ const MESSAGES: Readonly<Partial<Record<Reason, string>>> = {
   RECOVERY_MAY_REPEAT: "This may send delivered events again. Start the range later, or accept the repeats.",
   ...(IS_PORTAL && {
     EVENT_NOT_FOUND: "This event does not exist. It may have expired.",
+    TOKEN_EXPIRED: "This link has expired.",
     TENANT_NOT_FOUND: "This link is for another account.",
     INVALID_NAME: "This link is incomplete or mistyped.",
     WRONG_DESTINATION: "That is not possible for this kind of endpoint.",

@@ -15,6 +15,8 @@ export interface Session {
   readonly expiresAt: number;
   /** Why the server no longer accepts the token. */
   readonly rejection?: string;
+  /** The server rejected the token only because its time had run out. */
+  readonly hasRunOut?: boolean;
 }
 
 /** The current session, or undefined if nobody is signed in. */
@@ -24,9 +26,10 @@ export const session = createStore<Session | undefined>(undefined);
 export const signInError = createStore<string | undefined>(undefined);
 
 /** Marks the session as rejected by the server, unless its token has been replaced since. */
-export function expireSession(token: string, rejection: string): void {
+export function expireSession(token: string, rejection: string, hasRunOut = false): void {
   const current = session.get();
-  if (current?.token === token && current.rejection === undefined) session.set({ ...current, rejection });
+  if (current?.token === token && current.rejection === undefined)
+    session.set({ ...current, rejection, hasRunOut });
 }
 
 let replacement: Promise<void> | undefined;

@@ -1,19 +1,22 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { ArrowLeft, Clock, Link2Off } from "lucide-react";
-import { lazy, type ReactNode, Suspense, useEffect, useLayoutEffect } from "react";
+import { lazy, type ReactNode, Suspense, useEffect, useLayoutEffect, useState } from "react";
 import { Redirect, Route, Switch, useLocation } from "wouter";
 
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { APP_NAME } from "../api/environment.ts";
 import { session } from "../auth/session.ts";
+import { toMs } from "../lib/format.ts";
 import { useStore } from "../lib/store.ts";
 import { useParams } from "../lib/url-state.ts";
 import { tenantLabel } from "../tenants/names.ts";
 import { AddressCheck } from "../ui/address-check.tsx";
 import { ErrorBoundary } from "../ui/error-boundary.tsx";
 import { EmptyState, ErrorNotice } from "../ui/feedback.tsx";
+import { unsavedWork } from "../ui/forms/unsaved-work.ts";
 import { type Account, AccountContext, portalDefaults } from "./account.tsx";
 import { Brand, RETURN_URL } from "./brand.tsx";
+import { ExpiredNotice, ExpiryWarning } from "./expiry.tsx";
 import { Header } from "./header.tsx";
 import { askForLink, rememberPage, returnToPage } from "./link.ts";
 
@@ -29,7 +32,11 @@ const Reference = lazy(() => import("./reference/page.tsx"));
 /** The whole portal. */
 export function Portal() {
   const current = useStore(session);
-  const isRejected = current?.rejection !== undefined;
+  const hasUnsavedWork = useStore(unsavedWork) > 0;
+  const [isWorkGivenUp, setWorkGivenUp] = useState(false);
+  // A revoked link shows nothing more, whatever is on the page.
+  const isKeptOpen = current?.hasRunOut === true && hasUnsavedWork && !isWorkGivenUp;
+  const isRejected = current?.rejection !== undefined && !isKeptOpen;
   const { data, error, refetch } = useQuery(
     TenantService.method.getCurrentTenant,
     {},
@@ -55,6 +62,7 @@ export function Portal() {
     );
   }
   const { name, displayName, effectiveLimits } = data.tenant;
+  const expireTime = data.token?.expireTime;
   const account: Account = {
     name,
     label: displayName || tenantLabel(name),
@@ -65,6 +73,8 @@ export function Portal() {
   return (
     <AccountContext value={account}>
       <Header />
+      {isKeptOpen && <ExpiredNotice onContinue={() => setWorkGivenUp(true)} />}
+      {!isKeptOpen && hasUnsavedWork && expireTime && <ExpiryWarning expiresAt={toMs(expireTime)} />}
       <Pages isReadOnly={account.isReadOnly} />
     </AccountContext>
   );

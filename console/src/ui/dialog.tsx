@@ -3,6 +3,7 @@ import { X } from "lucide-react";
 import { type ReactNode, useState } from "react";
 
 import { Button } from "./button.tsx";
+import { useUnsavedWork } from "./forms/unsaved-work.ts";
 
 interface DialogProps {
   readonly title: string;
@@ -85,6 +86,7 @@ export function ShownOnceDialog({
   onSaved,
   ...props
 }: Omit<DialogProps, "onClose" | "onSubmit" | "footer"> & { readonly onSaved: () => void }) {
+  useUnsavedWork(true);
   const button = (
     <Button variant="primary" onClick={onSaved}>
       I have saved it

@@ -27,6 +27,7 @@ import { TextField } from "../../ui/forms/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { UnsavedGuard } from "../../ui/forms/unsaved-guard.tsx";
+import { useUnsavedWork } from "../../ui/forms/unsaved-work.ts";
 import { AccountContext } from "../account.tsx";
 import { useCatalogue } from "../queries.ts";
 import { RequestView, withExamples } from "../request.tsx";
@@ -129,13 +130,9 @@ function Form({ types, type, back, original }: FormProps) {
   const messages = form.problems.length > 0 ? form.problems : form.violations;
   const template = useDebounced(draft.template) || draft.template;
   const sample = withExamples(types).find((each) => includesType(patterns, each.type));
-  const [hasAdvanced] = useState(
-    condition !== "" ||
-      draft.headers.length > 0 ||
-      draft.hasOAuth ||
-      draft.hasTls ||
-      draft.maxPerSecond !== "",
-  );
+  // It follows the stored version, so that someone else's changes do not arrive in a closed section.
+  const hasAdvanced = form.original !== undefined && hasAdvancedSettings(form.original);
+  useUnsavedWork(form.isUnsaved || form.isSaving);
   return (
     <div className="admin-split">
       <form className="stack" noValidate onSubmit={form.onSubmit}>
@@ -243,6 +240,13 @@ function Form({ types, type, back, original }: FormProps) {
         />
       )}
     </div>
+  );
+}
+
+function hasAdvancedSettings(endpoint: Subscription): boolean {
+  const { filter, headers, hasOAuth, hasTls, maxPerSecond } = draftOf(endpoint);
+  return (
+    selectionOf(filter).condition !== "" || headers.length > 0 || hasOAuth || hasTls || maxPerSecond !== ""
   );
 }
 
