@@ -11,6 +11,7 @@ import { Button, CopyButton } from "../ui/button.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Select, TextField } from "../ui/forms/fields.tsx";
 import { FormDialog } from "../ui/forms/form-dialog.tsx";
+import { useRotationCheck } from "../ui/forms/use-edit.tsx";
 import { toast } from "../ui/toast.tsx";
 
 const OVERLAPS = [
@@ -71,6 +72,8 @@ export function RotateDialog({ source, isCorrection = false, onClose }: RotateDi
   const { name, scheme } = source;
   const [secret, setSecret] = useState("");
   const [hours, setHours] = useState(isCorrection ? "0" : "24");
+  const [openedEtag] = useState(source.etag);
+  const checkUnchanged = useRotationCheck();
   const verb = isCorrection ? "Set" : "Rotate";
   return (
     <FormDialog
@@ -83,13 +86,12 @@ export function RotateDialog({ source, isCorrection = false, onClose }: RotateDi
       action={`${verb} secret`}
       values={[secret, hours]}
       problem={secret.trim() === "" ? "Enter the new secret." : undefined}
-      run={() =>
-        api.sources.rotateSourceSecret({
-          name,
-          secret: secret.trim(),
-          overlap: durationFromMs(Number(hours) * 3_600_000),
-        })
-      }
+      run={async () => {
+        const { source: latest } = await api.sources.getSource({ name });
+        checkUnchanged(openedEtag, latest!.etag);
+        const overlap = durationFromMs(Number(hours) * 3_600_000);
+        return api.sources.rotateSourceSecret({ name, secret: secret.trim(), overlap });
+      }}
       onSuccess={() => {
         toast(isCorrection ? "Secret set." : "Secret rotated.");
         onClose();

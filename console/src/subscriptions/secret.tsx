@@ -9,6 +9,7 @@ import { CodeBlock, Details } from "../ui/details.tsx";
 import { ShownOnceDialog } from "../ui/dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Select, TextField } from "../ui/forms/fields.tsx";
+import { useRotationCheck } from "../ui/forms/use-edit.tsx";
 import { toast } from "../ui/toast.tsx";
 import { destinationOf, webhookOf } from "./destinations/kinds.ts";
 import { extraSchemeOf } from "./destinations/webhook-sender.tsx";
@@ -61,6 +62,7 @@ export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps
   const [given, setGiven] = useState("");
   const [isExtra, setExtra] = useState(false);
   const [newSecret, setNewSecret] = useState<string>();
+  const checkUnchanged = useRotationCheck();
   if (newSecret !== undefined) return <SecretDialog secret={newSecret} onDone={onClose} />;
   return (
     <ConfirmDialog
@@ -69,9 +71,11 @@ export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps
       plan={() => api.subscriptions.getSubscription({ name })}
       phrase={phrase}
       action="Rotate key"
-      run={async () => {
+      run={async ({ subscription: opened }) => {
         // Without a secret, the call would rotate the signing key instead.
         if (isExtra && given.trim() === "") throw new Error("Enter the new secret.");
+        const { subscription: latest } = await api.subscriptions.getSubscription({ name });
+        checkUnchanged(opened!.etag, latest!.etag);
         const overlap = durationFromMs(Number(hours) * 3_600_000);
         const secret = isExtra ? { extraSecret: given.trim() } : { secret: given.trim() };
         return api.subscriptions.rotateSecret({ name, overlap, ...secret });

@@ -71,22 +71,24 @@ export function senderDetails(webhook: Webhook) {
 /** Their fields, behind a checkbox. Clearing it removes them. */
 export function SenderFields(props: FieldsProps) {
   const { draft, change } = props;
-  const [isShown, setShown] = useState(
+  const [isChosen, setChosen] = useState(false);
+  // The values can also arrive while the form is open, from someone else's edit.
+  const hasValues =
     draft.extraScheme.provider !== Provider.UNSPECIFIED ||
-      draft.eventHeaders.length > 0 ||
-      draft.userAgent !== "",
-  );
+    draft.eventHeaders.length > 0 ||
+    draft.userAgent !== "";
+  if (hasValues && !isChosen) setChosen(true);
   return (
     <>
       <Checkbox
         label="Add another sender's signature, headers from the event, or a user agent"
-        checked={isShown}
+        checked={isChosen}
         onChange={(checked) => {
-          setShown(checked);
+          setChosen(checked);
           if (!checked) change(senderDraft(undefined));
         }}
       />
-      {isShown && <Fields {...props} />}
+      {isChosen && <Fields {...props} />}
     </>
   );
 }

@@ -9,7 +9,7 @@ import {
 import { api } from "../../admin/clients.ts";
 import { isOutcomeUnknown, unlessNotFound } from "../../api/errors.ts";
 import { randomSecret } from "../../lib/secret.ts";
-import { isSame } from "../../ui/forms/use-edit.tsx";
+import { isSame } from "../../ui/forms/merge.ts";
 import { destinationOf, webhookOf } from "../destinations/kinds.ts";
 
 type Request = MessageInitShape<typeof CreateSubscriptionRequestSchema>;

@@ -14,6 +14,7 @@ import { type Draft, type FieldsProps } from "../destinations/draft.ts";
 import { KINDS, webhookOf } from "../destinations/kinds.ts";
 import { createParser } from "../destinations/values.ts";
 import { readExpectations } from "./expectations.tsx";
+import { replacedSecrets } from "./replaced-secrets.ts";
 import { readRetry } from "./retry.tsx";
 import { type Saved, useCreate } from "./use-create.ts";
 
@@ -69,6 +70,9 @@ export function useSubscriptionForm(options: FormOptions) {
       change(changes);
       setOriginal(latest);
     },
+    // No response has a secret, so any change of the subscription may have been a change of a secret.
+    secretsAtRisk: (values, latest) =>
+      latest.etag === original!.etag ? [] : replacedSecrets(values, latest),
   });
   const [isChecked, setChecked] = useState(false);
   const { subscription, secret, startTime, problems: unreadable } = readDraft(draft);

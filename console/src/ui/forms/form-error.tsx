@@ -1,7 +1,7 @@
 import { useState } from "react";
 
 import { ErrorNotice } from "../feedback.tsx";
-import { isSame } from "./use-edit.tsx";
+import { isSame } from "./merge.ts";
 
 /**
  * Returns a test of whether a form's values, or the part that `pick` returns, are as they were when the error arrived.
