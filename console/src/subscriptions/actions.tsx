@@ -19,6 +19,7 @@ import { toast } from "../ui/toast.tsx";
 import { CancelDialog } from "./cancel-dialog.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { ExpectationText } from "./expectations/summary.tsx";
+import { describeHold, readAfterRetry } from "./hold.tsx";
 import { subscriptionLabel } from "./names.ts";
 import { PauseButton } from "./pause-button.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
@@ -45,10 +46,9 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
         <ActionButton
           icon={FastForward}
           scope={WRITE}
-          run={() => api.deliveries.retryWaitingDeliveries({ subscription: name })}
-          done={(retried) =>
-            describeRetried(retried) +
-            (subscription.health?.failed ? " To retry the failed deliveries, use Recover." : "")
+          run={() => retryWaiting(name)}
+          done={(outcome) =>
+            outcome + (subscription.health?.failed ? " To retry the failed deliveries, use Recover." : "")
           }
         >
           Retry now
@@ -95,6 +95,14 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
       {dialog === "delete" && <DeleteDialog name={name} onClose={close} />}
     </>
   );
+}
+
+/** Makes a subscription's retries due, and returns what to tell the user. */
+async function retryWaiting(name: string): Promise<string> {
+  const retried = await api.deliveries.retryWaitingDeliveries({ subscription: name });
+  const hold = describeHold(await readAfterRetry(name));
+  const waitingFor = hold ? `${hold} To end the wait, use Send now.` : retried.waitingFor;
+  return describeRetried({ ...retried, waitingFor });
 }
 
 function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {

@@ -26,7 +26,8 @@ import { DeliveryPayload, useEventOf } from "./delivery-payload.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { DismissButton } from "./expectations/follow-ups.tsx";
 import { subscriptionLabel, subscriptionOf } from "./names.ts";
-import { describeQueued, RetryButton } from "./retry-button.tsx";
+import { HoldNotice, SendNowButton } from "./hold.tsx";
+import { retry, RetryButton } from "./retry-button.tsx";
 
 const WRITE = "subscriptions.write";
 
@@ -35,7 +36,7 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
   const query = useQuery(DeliveryService.method.getDelivery, { name }, LIVE);
   const subscription = subscriptionOf(name);
   const current = query.data?.delivery;
-  const owner = useQuery(SubscriptionService.method.getSubscription, { name: subscription }).data
+  const owner = useQuery(SubscriptionService.method.getSubscription, { name: subscription }, LIVE).data
     ?.subscription;
   const receiver = owner ? destinationOf(owner).receiver : "receiver";
   const notes = current && notesOn(current).join(" ");
@@ -54,6 +55,9 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
       }
     >
       {notes && <Notice tone="neutral">{notes}</Notice>}
+      {current && !current.endTime && (
+        <HoldNotice subscription={owner} action={<SendNowButton name={subscription} />} />
+      )}
       <Loaded query={query}>
         {({ delivery }) => delivery && <Panels delivery={delivery} receiver={receiver} />}
       </Loaded>
@@ -155,7 +159,7 @@ function Actions({ delivery, receiver }: DeliveryProps) {
           plan={() => api.deliveries.getDelivery({ name })}
           phrase="send"
           action="Send again"
-          run={() => api.deliveries.retryDelivery({ name }).then(describeQueued).then(toast)}
+          run={() => retry(name).then(toast)}
           onClose={() => setResending(false)}
         >
           {({ delivery: latest }) =>

@@ -11,6 +11,7 @@ import {
   SubscriptionService,
   SubscriptionState,
 } from "#gen/weir/v1/subscription_pb.ts";
+import { isHeld } from "#frontend/deliveries/backlog.ts";
 import { hasDeliveries, isExpectation } from "#frontend/deliveries/expectations.ts";
 import { tenantIdIn } from "#sdk/index.ts";
 import { LIVE } from "../admin/clients.ts";
@@ -29,6 +30,7 @@ import { DeliveryFilters } from "./deliveries.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { ExpectationStats, ExpectationText } from "./expectations/summary.tsx";
 import { FollowUpFilter, FollowUps } from "./expectations/follow-ups.tsx";
+import { SendNowButton } from "./hold.tsx";
 import { subscriptionLabel } from "./names.ts";
 import { Recoveries } from "./recoveries.tsx";
 import { Settings } from "./settings.tsx";
@@ -134,7 +136,7 @@ function Tabs({ name, current }: { readonly name: string; readonly current: Subs
         </SelectedDeliveries>
       )}
       {tab === "handled" && <HandledBy subscription={name} />}
-      {tab === "recoveries" && <Recoveries parent={name} state={current?.state} />}
+      {tab === "recoveries" && <Recoveries parent={name} subscription={current} />}
       {tab === "settings" && current && <Settings subscription={current} />}
     </>
   );
@@ -173,7 +175,10 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
       </Notice>
     );
   return (
-    <ConditionNotice subscription={subscription}>
+    <ConditionNotice
+      subscription={subscription}
+      action={isHeld(subscription) && <SendNowButton name={subscription.name} />}
+    >
       {health?.failingSince && destinationOf(subscription).isPush && "Tests do not count. "}
       {Boolean(health?.failed) && "Use Recover to send the failed deliveries again. "}
       {health?.blockingDelivery && (

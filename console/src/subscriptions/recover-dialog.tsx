@@ -1,13 +1,16 @@
+import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
 import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { isEmpty, UNDO_SKIPS } from "#frontend/deliveries/backlog.ts";
 import { Choices, OptionsDialog } from "../admin/plan.tsx";
 import { plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
+import { HoldNotice } from "./hold.tsx";
 import { subscriptionLabel } from "./names.ts";
 import {
   AllowRepeats,
@@ -97,6 +100,7 @@ export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
   const [, navigate] = useLocation();
   const [allowRepeats, setAllowRepeats] = useState(false);
   const name = request.subscription;
+  const { data } = useQuery(SubscriptionService.method.getSubscription, { name });
   return (
     <ConfirmDialog
       title={`Recover deliveries of ${subscriptionLabel(name)}`}
@@ -119,6 +123,7 @@ export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
         <>
           <TenantNotice name={name}>Its endpoint will get these events, however old they are.</TenantNotice>
           <PlanSummary plan={plan} />
+          <HoldNotice subscription={data?.subscription} />
           {request.mode === RecoveryMode.UNDO_CANCEL && <Notice tone="neutral">{UNDO_SKIPS}</Notice>}
           {Boolean(plan.recovery?.counts?.replayed) && (
             <Notice tone="warning">

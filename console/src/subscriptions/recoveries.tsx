@@ -3,7 +3,7 @@ import { History } from "lucide-react";
 import { useState } from "react";
 
 import { DeliveryService, type Recovery, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
-import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import { countOf, STOPPING_LEAVES_GAP, STOPPING_SENDS, undoFilterOf } from "#frontend/deliveries/backlog.ts";
 import { api, LIVE } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
@@ -15,6 +15,7 @@ import { Badge, EmptyState, Notice, type Tone } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
+import { HoldNotice, SendNowButton } from "./hold.tsx";
 import { RecoveryPlan } from "./recover-dialog.tsx";
 import { actionOf, Range, RecoverySummary } from "./recovery.tsx";
 
@@ -48,12 +49,12 @@ const COLUMNS: readonly Column<Recovery>[] = [
 
 interface RecoveriesProps {
   readonly parent: string;
-  /** The subscription's state, once it has loaded. */
-  readonly state: SubscriptionState | undefined;
+  /** Undefined until it has loaded. */
+  readonly subscription: Subscription | undefined;
 }
 
 /** The recoveries and cancellations of a subscription, newest first. */
-export function Recoveries({ parent, state }: RecoveriesProps) {
+export function Recoveries({ parent, subscription }: RecoveriesProps) {
   const pageToken = usePageToken();
   const query = useQuery(DeliveryService.method.listRecoveries, { parent, pageToken }, LIVE);
   const [cancelling, setCancelling] = useState<string>();
@@ -63,7 +64,12 @@ export function Recoveries({ parent, state }: RecoveriesProps) {
   const noun = isCancellation ? "cancellation" : latest?.catchUp ? "catch-up" : "recovery";
   return (
     <>
-      {isCancellation && !running && countOf(latest) > 0n && <Cancelled recovery={latest} state={state} />}
+      {isCancellation && !running && countOf(latest) > 0n && (
+        <Cancelled recovery={latest} state={subscription?.state} />
+      )}
+      {latest && !isCancellation && (
+        <HoldNotice subscription={subscription} action={<SendNowButton name={parent} />} />
+      )}
       {running && (
         <Notice
           tone={running.error === "" ? "info" : "warning"}
@@ -121,7 +127,13 @@ export function Recoveries({ parent, state }: RecoveriesProps) {
 }
 
 /** Only the latest cancellation has this notice, because undoing an earlier one would undo the later ones too. */
-function Cancelled({ recovery, state }: Pick<RecoveriesProps, "state"> & { readonly recovery: Recovery }) {
+function Cancelled({
+  recovery,
+  state,
+}: {
+  readonly recovery: Recovery;
+  readonly state: SubscriptionState | undefined;
+}) {
   const [isUndoing, setUndoing] = useState(false);
   const { subscription, startTime } = recovery;
   const filter = undoFilterOf(recovery);

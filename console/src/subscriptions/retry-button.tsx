@@ -1,10 +1,12 @@
 import { RotateCcw } from "lucide-react";
 import { type ComponentProps } from "react";
 
-import { type Delivery, type RetryDeliveryResponse } from "#gen/weir/v1/delivery_pb.ts";
+import { type Delivery } from "#gen/weir/v1/delivery_pb.ts";
 import { notesOn } from "#frontend/deliveries/notes.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
+import { describeHold, readAfterRetry } from "./hold.tsx";
+import { subscriptionOf } from "./names.ts";
 
 interface RetryButtonProps extends Pick<ComponentProps<typeof ActionButton>, "size" | "variant"> {
   readonly delivery: Delivery;
@@ -20,18 +22,19 @@ export function RetryButton({ delivery, ...look }: RetryButtonProps) {
       icon={RotateCcw}
       scope="subscriptions.write"
       warning={cancelledScheduleTime && notesOn(delivery).join(" ")}
-      run={() => api.deliveries.retryDelivery({ name })}
-      done={describeQueued}
+      run={() => retry(name)}
+      done={(outcome) => outcome}
     >
       {deadlineTime ? "Check again" : (scheduleTime ?? cancelledScheduleTime) ? "Send now" : "Retry now"}
     </ActionButton>
   );
 }
 
-/** What to tell the user after a retry. */
-export function describeQueued({ delivery, warnings }: RetryDeliveryResponse): string {
-  const outcome = delivery?.deadlineTime
-    ? "Weir will look for the follow-up again."
-    : "The delivery is queued.";
-  return [outcome, ...warnings].join(" ");
+/** Retries a delivery, and returns what to tell the user: what the delivery still waits for. */
+export async function retry(name: string): Promise<string> {
+  const { delivery, warnings } = await api.deliveries.retryDelivery({ name });
+  if (delivery?.deadlineTime) return ["Weir will look for the follow-up again.", ...warnings].join(" ");
+  const hold = describeHold(await readAfterRetry(subscriptionOf(name)));
+  const wait = hold ? `${hold} To end the wait, use Send now on the delivery's page.` : delivery?.waitingFor;
+  return ["The delivery is queued.", wait, ...warnings].filter(Boolean).join(" ");
 }

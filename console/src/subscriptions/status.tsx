@@ -28,7 +28,7 @@ interface ConditionNoticeProps {
 export function ConditionNotice({ subscription, action, children }: ConditionNoticeProps) {
   const { condition, health } = subscription;
   if (!condition?.detail || health === undefined) return null;
-  const { failingSince, lastError, holdTime } = health;
+  const { failingSince, lastError, holdTime, nextProbeTime } = health;
   return (
     <Notice tone={statusOf(subscription).tone} action={action}>
       {failingSince && condition.code !== "RECENT_FAILURES" && (
@@ -41,6 +41,11 @@ export function ConditionNotice({ subscription, action, children }: ConditionNot
       {holdTime && (
         <>
           Nothing is sent before <Time value={holdTime} />.{" "}
+        </>
+      )}
+      {!holdTime && nextProbeTime && (
+        <>
+          Nothing is retried before <Time value={nextProbeTime} />.{" "}
         </>
       )}
       {children}

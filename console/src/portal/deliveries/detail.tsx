@@ -5,7 +5,7 @@ import { RotateCcw } from "lucide-react";
 import { Link } from "wouter";
 
 import { type Delivery, DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
-import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import { SearchService } from "#sdk/index.ts";
 import { ActionButton } from "../../admin/action-button.tsx";
 import { api, LIVE } from "../../admin/clients.ts";
@@ -15,12 +15,14 @@ import { useParams } from "../../lib/url-state.ts";
 import { AttemptList } from "../../subscriptions/attempt.tsx";
 import { DeliveryBadge } from "../../subscriptions/deliveries.tsx";
 import { webhookOf } from "../../subscriptions/destinations/kinds.ts";
+import { describeHold, readAfterRetry } from "../../subscriptions/hold.tsx";
 import { subscriptionOf } from "../../subscriptions/names.ts";
 import { Details } from "../../ui/details.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { Time } from "../../ui/time.tsx";
 import { IfWritable } from "../account.tsx";
+import { EndpointHold } from "../endpoints/backlog.tsx";
 import { addressOf, endpointHref, endpointLabel } from "../endpoints/labels.tsx";
 import { useEndpoints } from "../queries.ts";
 import { RequestView } from "../request.tsx";
@@ -44,6 +46,7 @@ export default function DeliveryPage() {
           delivery && (
             <>
               {delivery.failureReason !== "" && <Notice tone="warning">{explainFailure(delivery)}</Notice>}
+              {!delivery.endTime && <EndpointHold endpoint={endpoint} />}
               <Summary delivery={delivery} endpoint={endpoint} />
               <div className="columns">
                 {endpoint && delivery.eventType !== "" && <Request delivery={delivery} endpoint={endpoint} />}
@@ -121,10 +124,19 @@ function RetryButton({ delivery: { name, state, canRetry } }: { readonly deliver
       warning={
         isDelivered ? "Your endpoint already has this event. It gets the same webhook-id again." : undefined
       }
-      run={() => api.deliveries.retryDelivery({ name })}
-      done="The delivery is queued."
+      run={() => retry(name)}
+      done={(outcome) => outcome}
     >
       {isDelivered ? "Send again" : "Retry now"}
     </ActionButton>
   );
+}
+
+/** Retries a delivery, and returns what to tell the user. */
+async function retry(name: string): Promise<string> {
+  await api.deliveries.retryDelivery({ name });
+  const endpoint = await readAfterRetry(subscriptionOf(name));
+  const isStopped = endpoint !== undefined && endpoint.state !== SubscriptionState.ACTIVE;
+  const wait = isStopped ? "Nothing is sent until you resume the endpoint." : describeHold(endpoint);
+  return `The delivery is queued. ${wait}`.trim();
 }

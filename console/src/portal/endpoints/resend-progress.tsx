@@ -12,6 +12,7 @@ import { Notice } from "../../ui/feedback.tsx";
 import { Time } from "../../ui/time.tsx";
 import { IfWritable } from "../account.tsx";
 import { useLatestRecovery } from "../queries.ts";
+import { EndpointHold } from "./backlog.tsx";
 
 const SHOWN_AFTER_END_MS = 15 * 60_000;
 
@@ -21,12 +22,13 @@ export function ResendProgress({ endpoint }: { readonly endpoint: Subscription }
   if (recovery === undefined) return null;
   if (recovery.endTime && Date.now() - toMs(recovery.endTime) > SHOWN_AFTER_END_MS) return null;
   return (
-    <div role="status">
+    <div className="stack" role="status">
       {recovery.state === RecoveryState.RUNNING ? (
         <Running recovery={recovery} />
       ) : (
         <Ended recovery={recovery} endpoint={endpoint} />
       )}
+      {recovery.mode !== RecoveryMode.CANCEL && <EndpointHold endpoint={endpoint} />}
     </div>
   );
 }
