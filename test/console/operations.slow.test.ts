@@ -16,6 +16,7 @@ import {
   expectText,
   goTo,
   review,
+  reviewBothWidths,
   rows,
 } from "../support/console/admin.ts";
 import { HOSTILE_HTML, screenshot, useConsole } from "../support/console/fixture.ts";
@@ -341,6 +342,33 @@ describe("consumers", () => {
     });
     expect(stage).toBe(Stage.STORED);
     await page.getByRole("region", { name: "Last offset reset" }).waitFor();
+
+    await expectText(page, "This consumer group has skipped up to 12 records.");
+    await reviewBothWidths(page, "consumer-skipped");
+    await page.getByRole("columnheader", { name: "Records read" }).waitFor();
+    await button(page, "Rewind…").click();
+    await confirm(page, (await consumer()).name.replace("consumers/", ""), "Reset offsets");
+    await button(page, "Rewind…").waitFor({ state: "detached" });
+    const filter = 'subject = "skipped-*"';
+    await expect.poll(async () => (await clients.search.searchEvents({ filter })).events).toHaveLength(12);
+  });
+
+  it("acknowledges a skip", async () => {
+    const { name } = await consumer();
+    const wait = { seconds: 25n };
+    await clients.consumers.pauseConsumer({ name, wait });
+    await send([{ id: "done-without" }], Stage.ACCEPTED);
+    await clients.consumers.restartConsumer({
+      name,
+      target: { case: "latest", value: {} },
+      dryRun: false,
+      wait,
+    });
+    const page = await suite.open(`consumers?name=${name}`);
+    await button(page, "Acknowledge…").click();
+    await confirm(page, "acknowledge", "Acknowledge");
+    await expectText(page, "Acknowledged up to 1 skipped record.");
+    await button(page, "Acknowledge…").waitFor({ state: "detached" });
   });
 });
 

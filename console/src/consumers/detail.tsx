@@ -21,6 +21,7 @@ import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
 import { ConsumerActions } from "./actions.tsx";
 import { SEEK_COLUMNS } from "./restart-dialog.tsx";
+import { SkippedNotice } from "./skipped.tsx";
 import { formatOldestAge, isBehind, StatusBadge, toneOf } from "./status.tsx";
 
 const MEMBER_COLUMNS: readonly Column<ConsumerMember>[] = [
@@ -32,7 +33,7 @@ const MEMBER_COLUMNS: readonly Column<ConsumerMember>[] = [
       gone ? <Badge>Gone</Badge> : <Badge tone={toneOf(state)}>{labelOf(ConsumerState, state)}</Badge>,
   },
   { header: "Partitions", cell: ({ partitions }) => <Text>{partitions.join(", ")}</Text> },
-  { header: "Records stored", width: 130, align: "right", cell: ({ records }) => <Count value={records} /> },
+  { header: "Records read", width: 130, align: "right", cell: ({ records }) => <Count value={records} /> },
   {
     header: "Started",
     width: 130,
@@ -63,6 +64,7 @@ export function ConsumerDetail({ name }: { readonly name: string }) {
           consumer && (
             <>
               <Problems consumer={consumer} />
+              <SkippedNotice consumer={consumer} />
               <Figures consumer={consumer} />
               <Panel flush title="Members">
                 <Table

@@ -1,6 +1,6 @@
 import { useState } from "react";
 
-import { type Consumer, type Seek } from "#gen/weir/admin/v1/consumer_pb.ts";
+import { type Consumer, type PartitionOffset, type Seek } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { type RestartTarget } from "#sdk/admin.ts";
 import { api } from "../admin/clients.ts";
 import { Choices, fromTimeInput, OptionsDialog, PlanTable, TimeField, toTimeInput } from "../admin/plan.tsx";
@@ -40,19 +40,23 @@ export const SEEK_COLUMNS: readonly Column<Seek>[] = [
   { header: "Lost", align: "right", cell: ({ lost }) => <Count value={lost} tone="danger" /> },
 ];
 
-/** Asks where a group should resume, shows the planned offsets, and restarts it. */
-export function RestartDialog({
-  consumer,
-  onClose,
-}: {
+interface RestartDialogProps {
   readonly consumer: Consumer;
+  /** Goes straight to the plan for these offsets. */
+  readonly rewindTo?: readonly PartitionOffset[];
   readonly onClose: () => void;
-}) {
+}
+
+/** Asks where a group should resume, shows the planned offsets, and restarts it. */
+export function RestartDialog({ consumer, rewindTo = [], onClose }: RestartDialogProps) {
   const { name } = consumer;
-  const [kind, setKind] = useState<Kind>("stored");
+  const isRewind = rewindTo.length > 0;
+  const [kind, setKind] = useState<Kind>(isRewind ? "explicit" : "stored");
   const [time, setTime] = useState(() => toTimeInput(Date.now() - 3_600_000));
-  const [offsets, setOffsets] = useState("");
-  const [isReviewing, setReviewing] = useState(false);
+  const [offsets, setOffsets] = useState(
+    rewindTo.map(({ partition, offset }) => `${partition}=${offset}`).join(),
+  );
+  const [isReviewing, setReviewing] = useState(isRewind);
   const target = targetOf(kind, time, offsets);
   const title = `Reset the offsets of ${idOf(name)}`;
   if (!isReviewing || typeof target === "string") {
