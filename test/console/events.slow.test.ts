@@ -42,8 +42,9 @@ test("an empty installation explains how to send an event, and the form sends on
 
 test("a search that mixes AND and OR shows both readings, until it has parentheses", async () => {
   const page = await openEvents({ filter: "id = a id = b OR id = c" });
-  const error = page.getByRole("status").getByText('or `id = "a" AND (id = "b" OR id = "c")`');
+  const error = page.getByRole("status").locator("code").getByText('id = "a" AND (id = "b" OR id = "c")');
   await error.waitFor();
+  expect(await page.getByRole("main").textContent()).not.toContain("`");
   await screenshot(page, "events-precedence");
   await expectAccessible(page);
   await page.getByRole("textbox", { name: "Filter" }).fill("id = a (id = b OR id = c)");
@@ -60,6 +61,20 @@ test("both formats of an export have the time as the producer wrote it", async (
   const page = await openEvents({ filter: 'source = "/zoned"', from: "all" });
   await untilTotal(page, 1);
   for (const format of ["CSV", "NDJSON"]) expect(await exported(page, format)).toContain(`"${time}"`);
+});
+
+test("an export has the page's rows although its time range has moved on, and is not offered during a live tail", async () => {
+  await store(suite.weir, [{ id: "on-the-page", source: "/aging" }]);
+  const page = await openEvents({ filter: 'source = "/aging"', from: "now-5m" });
+  await untilTotal(page, 1);
+  await page.clock.setFixedTime(Date.now() + 3_600_000);
+  const exporting = page.waitForRequest("**/ExportEvents");
+  expect(await exported(page, "CSV")).toContain("on-the-page");
+  // The server's clock cannot be moved, so this checks that the request does not depend on it.
+  expect(String((await exporting).postDataBuffer())).toMatch(/time >= .{1,2}\d{4}-/);
+
+  await page.getByRole("switch", { name: "Live" }).click();
+  await expect.poll(() => button(page, "Export").getAttribute("aria-description")).toContain("live tail");
 });
 
 describe("the Events page", () => {
@@ -320,7 +335,7 @@ describe("the Event page", () => {
         data,
         extensions,
       },
-      { ...order, type: "com.shop.order.packed", time: new Date(Date.now() + 4000) },
+      { ...order, source: "/warehouse", type: "com.shop.order.packed", time: new Date(Date.now() + 4000) },
     ]);
     const page = await openEvent(order.source, "paid-7");
     await panel(page, "Journey").getByText("Delivered to fulfilment").waitFor();
@@ -328,6 +343,7 @@ describe("the Event page", () => {
       await page.getByRole("list", { name: "Attempts" }).getByRole("listitem").allTextContents(),
     ).toEqual([expect.stringMatching(/^HTTP 503.*<script>/), expect.stringMatching(/^HTTP 200/)]);
     await panel(page, "Same subject").getByText("com.shop.order.packed").waitFor();
+    await panel(page, "Same subject").getByText("/warehouse").waitFor();
     expect(await page.getByRole("link", { name: "View trace" }).getAttribute("href")).toBe(
       `https://traces.example/trace/${traceId}`,
     );

@@ -5,6 +5,7 @@ import { RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 
+import { button } from "../support/console/admin.ts";
 import { screenshot } from "../support/console/fixture.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
 import { poisonedOutbox } from "../support/outbox/application.ts";
@@ -230,6 +231,25 @@ it("shows every page of the console at 390 px without clipped text or sideways s
       ].map((kind) => `/console/${kind}`),
     ),
   );
+});
+
+it("shows the time range's popover and a table of many statistics at 390 px", async () => {
+  const page = await suite.open("events");
+  await page.setViewportSize({ width: 390, height: 844 });
+  await page.getByRole("button", { name: "Time range" }).click();
+  await button(page, "Apply").waitFor();
+  await screenshot(page, "phone-time-range");
+  expect.soft(await page.evaluate(FIND_FAULTS)).toEqual([]);
+  await page.keyboard.press("Escape");
+
+  await button(page, "Group and sum").click();
+  const fields = { "Group by": "type", Sum: "data.total", "Percentiles of": "data.total" };
+  for (const [label, value] of Object.entries(fields))
+    await page.getByLabel(label, { exact: true }).fill(value);
+  await button(page, "Calculate").click();
+  await page.getByRole("table", { name: "Groups" }).scrollIntoViewIfNeeded();
+  await screenshot(page, "phone-statistics");
+  expect(await page.evaluate(FIND_FAULTS)).toEqual([]);
 });
 
 it("shows every page of the portal at 390 px without clipped text or sideways scrolling", async () => {

@@ -13,9 +13,9 @@ import { SeverityLabel } from "../ui/severity.tsx";
 
 const EACH_SIDE = 4;
 
-/** The events with the same source and subject just before and after an event, oldest first. */
+/** The events with the same subject, from any source, just before and after an event, oldest first. */
 export function Neighbours({ event, subject }: { readonly event: Event; readonly subject: string }) {
-  const filter = and(equals("source", event.cloudEvent?.source ?? ""), equals("subject", subject));
+  const filter = equals("subject", subject);
   const time = quote(attributeOf(event.cloudEvent, "time") ?? new Date(timeOf(event)).toISOString());
   const own = eventHref(event);
   const query = useQuery({
@@ -47,11 +47,15 @@ export function Neighbours({ event, subject }: { readonly event: Event; readonly
         <ol className="neighbours">
           {events.map((each) => {
             const [link, offset] = [eventHref(each), timeOf(each) - timeOf(event)];
+            const { type = "", source = "" } = each.cloudEvent ?? {};
             return (
               <li key={link}>
                 <Link href={link} aria-current={link === own ? "page" : undefined}>
                   <SeverityLabel severity={each.severity} />
-                  <Name>{each.cloudEvent?.type ?? ""}</Name>
+                  <span className="neighbour-name">
+                    <Name>{type}</Name>
+                    {source !== event.cloudEvent?.source && <Name className="muted">{source}</Name>}
+                  </span>
                   <span className="muted">
                     {link === own
                       ? "This event"

@@ -15,6 +15,7 @@ import { toast } from "../ui/toast.tsx";
 import { csvRecord } from "./csv.ts";
 import { requestOf, search } from "./queries.ts";
 import { cellText, rowMaker } from "./rows.ts";
+import { filterAt } from "./selection.ts";
 import { type View } from "./view.ts";
 
 /** The file is built in the browser's memory. */
@@ -31,14 +32,16 @@ interface ExportProgress {
   readonly searchedTo?: Instant | undefined;
 }
 
-/** Downloads all events that match a view. */
-export default function ExportDialog({
-  view,
-  onClose,
-}: {
+interface ExportDialogProps {
   readonly view: View;
+  /** When the search ran, in epoch milliseconds, or 0 if it has not answered. */
+  readonly searchedAt: number;
   readonly onClose: () => void;
-}) {
+}
+
+/** Downloads all events that match a view. A range such as "Last 5 minutes" begins where it did for the page's search. */
+export default function ExportDialog({ view, searchedAt, onClose }: ExportDialogProps) {
+  const [filter] = useState(() => filterAt(view, searchedAt || Date.now()));
   const [format, setFormat] = useState<Format>("ndjson");
   const [{ count, searchedTo }, setProgress] = useState<ExportProgress>({ count: 0 });
   const running = useRef<AbortController>(undefined);
@@ -47,7 +50,7 @@ export default function ExportDialog({
     async mutationFn() {
       running.current = new AbortController();
       setProgress({ count: 0 });
-      return await exportEvents(view, format, running.current.signal, setProgress);
+      return await exportEvents(view, filter, format, running.current.signal, setProgress);
     },
     onSuccess({ file, exported, isComplete }) {
       download(file, `events.${format}`);
@@ -72,7 +75,7 @@ export default function ExportDialog({
       onSubmit={() => mutate()}
       footer={footer}
     >
-      <CodeBlock label="Filter" text={requestOf(view).filter || "All events"} />
+      <CodeBlock label="Filter" text={filter || "All events"} />
       <div className="row">
         <Segmented
           label="Format"
@@ -104,6 +107,7 @@ export default function ExportDialog({
 
 async function exportEvents(
   view: View,
+  filter: string,
   format: Format,
   signal: AbortSignal,
   onProgress: (progress: ExportProgress) => void,
@@ -121,7 +125,7 @@ async function exportEvents(
   try {
     // The server limits how long a stream lasts.
     const options = { signal: AbortSignal.any([signal, done.signal]), timeoutMs: 0 };
-    for await (const { events, searchedTo } of search.exportEvents(requestOf(view), options)) {
+    for await (const { events, searchedTo } of search.exportEvents({ ...requestOf(view), filter }, options)) {
       const part = new Blob(events.map(line));
       size += part.size;
       isComplete = size <= MAX_BYTES;

@@ -14,6 +14,7 @@ import { TenantPicker } from "../tenants/picker.tsx";
 import { Button } from "../ui/button.tsx";
 import { Chart, Legend } from "../ui/chart.tsx";
 import { EmptyState, Notice } from "../ui/feedback.tsx";
+import { Message } from "../ui/message.tsx";
 import { Page } from "../ui/page.tsx";
 import { type Loadable, Panel } from "../ui/panel.tsx";
 import { severityChartData } from "../ui/severity.tsx";
@@ -65,7 +66,7 @@ export default function EventsPage() {
       >
         Group and sum
       </Button>
-      <Button variant="ghost" icon={Download} disabledReason={problem} onClick={() => setExporting(true)}>
+      <Button variant="ghost" icon={Download} disabledReason={whyNotAll} onClick={() => setExporting(true)}>
         Export
       </Button>
       <Button
@@ -117,7 +118,7 @@ export default function EventsPage() {
       )}
       {problem !== undefined ? (
         <EmptyState icon={SearchX} title="Correct the search to see events">
-          {problem}
+          <Message text={problem} />
         </EmptyState>
       ) : (
         <div className="events-layout">
@@ -147,7 +148,9 @@ export default function EventsPage() {
         </div>
       )}
       <Suspense>
-        {isExporting && <ExportDialog view={view} onClose={() => setExporting(false)} />}
+        {isExporting && whyNotAll === undefined && (
+          <ExportDialog view={view} searchedAt={volume.dataUpdatedAt} onClose={() => setExporting(false)} />
+        )}
         {params.has("stats") && <StatsDialog view={view} expected={expected} />}
         {isSending && (
           <SendToDialog view={view} searchedAt={volume.dataUpdatedAt} onClose={() => setSending(false)} />

@@ -30,6 +30,12 @@ export function selectionOf(view: View, now: number): Selection {
   };
 }
 
+/** The filter and time range of a valid view, with each relative time replaced by what it meant at the time `now`. */
+export function filterAt(view: View, now: number): string {
+  const ranged = parse(rangedFilter(view));
+  return printFilter(ranged && at(now, ranged));
+}
+
 function parse(text: string): Filter | undefined {
   const parsed = parseFilter(text);
   if (!parsed.ok) throw new Error("The search is not valid. Correct it first.");

@@ -61,14 +61,18 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
           style={{ width: `${100 * (sizeOf(group) / largest)}%` }}
         />
       </th>
-      <td>{formatCount(group.count)}</td>
+      <td data-label="Events">{formatCount(group.count)}</td>
       {formats.map((format, index) => (
-        <td key={names[index]}>
+        <td key={names[index]} data-label={titleOf(names[index]!)}>
           {format(group)}
           {index === 0 && <LeftOut group={group} />}
         </td>
       ))}
-      {latest && <td className="stats-latest">{group.latest && <Latest event={group.latest} />}</td>}
+      {latest && (
+        <td className="stats-latest" data-label="Latest event">
+          {group.latest && <Latest event={group.latest} />}
+        </td>
+      )}
     </tr>
   ));
   return (
