@@ -6,6 +6,7 @@ import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { createWeirClient } from "../../sdk/index.ts";
 import {
   button,
+  confirm,
   expectNeedsScope,
   expectText,
   goTo,
@@ -13,16 +14,18 @@ import {
   rows,
 } from "../support/console/admin.ts";
 import { screenshot } from "../support/console/fixture.ts";
-import { startReceiver } from "../support/deliveries/receiver.ts";
+import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
 import { erase } from "../support/erasures/fixture.ts";
 import { createClients, rejectionOf } from "../support/server/clients.ts";
 import { rows as eventRows, panel, param, untilTotal } from "./events.ts";
 import { store } from "./events-traffic.ts";
-import { CAPTURED, PLACED, usePortal } from "./portal.ts";
+import { CAPTURED, PLACED, reviewPortal, usePortal } from "./portal.ts";
 
 // What is on the screen is what is applied, it is current, and it is there for every token that may read it.
 
-const { suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal();
+const { suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal({
+  WEIR_CIRCUIT_PROBE_DELAY: "5m",
+});
 
 const openEvents = (params: Record<string, string>, scope?: string) =>
   suite.open(`events?${String(new URLSearchParams(params))}`, scope === undefined ? {} : { scope });
@@ -222,6 +225,77 @@ describe("the portal", () => {
   });
 });
 
+describe("a retry while the circuit is open", () => {
+  /** Opens the circuit of a new endpoint, lets all its deliveries fail for good or wait, and then repairs it. */
+  async function openCircuit(tenant: string, receiver: Receiver, maxAttempts: number): Promise<string> {
+    receiver.respond = (_, response) => void response.writeHead(500).end();
+    const { subscription } = await operator().subscriptions.createSubscription({
+      parent: `tenants/${tenant}`,
+      subscriptionId: "production",
+      subscription: {
+        destination: { case: "webhook", value: { url: receiver.url } },
+        retry: { delays: [{ seconds: 3_600n }], maxAttempts },
+      },
+    });
+    const { name } = subscription!;
+    await send(tenant, PLACED, ...["1", "2", "3", "4", "5"].map((n) => `${tenant}-${n}`));
+    await countOf(name, maxAttempts === 1 ? DeliveryState.FAILED : DeliveryState.RETRYING).toBe(5);
+    await expect
+      .poll(
+        async () => (await operator().subscriptions.getSubscription({ name })).subscription?.condition?.code,
+      )
+      .toBe("CIRCUIT_OPEN");
+    receiver.respond = (_, response) => void response.end();
+    return name;
+  }
+  const NEXT_PROBE = /The circuit is open.* The next probe is due at \d{4}-/;
+
+  test("says when the next probe is due, for all retries and for one, and offers to send now", async () => {
+    await using receiver = await startReceiver();
+    const name = await openCircuit("retried", receiver, 2);
+    const { deliveries } = await operator().deliveries.listDeliveries({ parent: name });
+    const page = await suite.open(`subscriptions?name=${deliveries[0]!.name}`);
+    const toast = page.locator(".toast");
+    await button(page, "Retry now").click();
+    await expectText(toast, NEXT_PROBE);
+    await button(page, "Send now").waitFor();
+    await page.getByRole("link", { name: "retried/production" }).click();
+    await button(page, "Recover…").waitFor();
+    await button(page, "Retry now").click();
+    await expectText(toast, "Retries brought forward: 4.");
+    expect(await toast.textContent()).toMatch(NEXT_PROBE);
+    expect(await toast.textContent()).not.toContain("resume");
+    await button(page, "Send now").click();
+    await countOf(name, DeliveryState.DELIVERED).toBe(5);
+  });
+
+  test("says the same before and after a recovery", async () => {
+    await using receiver = await startReceiver();
+    const name = await openCircuit("recovered", receiver, 1);
+    const page = await suite.open(`subscriptions?name=${name}`, { pollsOften: true });
+    await button(page, "Recover…").click();
+    await button(page, "Review plan").click();
+    await expectText(page.getByRole("dialog"), NEXT_PROBE);
+    await confirm(page, "recover", "Start recovery");
+    await expectText(rows(page, "Recoveries"), "Completed");
+    await reviewBothWidths(page, "recovery-held");
+    await button(page.locator(".notice").filter({ hasText: NEXT_PROBE }), "Send now").click();
+    await countOf(name, DeliveryState.DELIVERED).toBe(5);
+  });
+
+  test("says the same in the portal, in its words", async () => {
+    await using receiver = await startReceiver();
+    const name = await openCircuit("customer", receiver, 1);
+    const { deliveries } = await operator().deliveries.listDeliveries({ parent: name });
+    const page = await openPortal("customer", `delivery?name=${deliveries[0]!.name}`);
+    await button(page, "Retry now").click();
+    await expectText(page.locator(".toast"), /trial request succeeds. The next one is due at/);
+    await reviewPortal(page, "delivery-held");
+    await button(page, "Send now").click();
+    await countOf(name, DeliveryState.DELIVERED).toBe(1);
+  });
+});
+
 test("signing out signs out the other tabs, also one that is on another page meanwhile", async () => {
   const first = await suite.open("keys");
   const account = (tab: Page) => tab.getByRole("button", { name: /^Account and settings/ });
@@ -309,11 +383,11 @@ test("the audit log is searched by user, and has the changes that lacked a scope
   await rejectionOf(leaked.subscriptions.deleteSubscription({ name: "subscriptions/any" }));
   const page = await suite.open("", { pollsOften: true });
   await goTo(page, "Audit log");
-  await page.getByLabel("Search by user").fill("leak");
+  await page.getByLabel("Search by user").fill("LEAK");
   await page.keyboard.press("Enter");
   await expect
     .poll(() => rows(page, "Audit entries").allTextContents())
-    .toEqual([expect.stringMatching(/leaked.*Delete subscription.*SCOPE_MISSING/)]);
+    .toEqual([expect.stringMatching(/leaked.*Delete subscription.*Unknown.*SCOPE_MISSING/)]);
   await reviewBothWidths(page, "audit-user");
   await rows(page, "Audit entries").getByRole("link").click();
   await expectText(page.getByRole("dialog"), "rejected before its request was read");

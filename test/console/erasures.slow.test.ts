@@ -38,7 +38,8 @@ it("erases an event after showing the plan, and then shows it as erased", async 
 
 it("erases by a text, after a dry run that it follows", async () => {
   const weir = createWeirClient({ baseUrl: suite.weir.baseUrl, token: await suite.weir.token() });
-  const emails = ["Lou@Example.com", "lou%40example.com", "malou@example.com"];
+  const nearMisses = ["malou", "alou", "blou", "clou"].map((name) => `${name}@example.com`);
+  const emails = ["Lou@Example.com", "lou%40example.com", ...nearMisses];
   await store(
     weir,
     "com.acme.wrote",
@@ -58,9 +59,12 @@ it("erases by a text, after a dry run that it follows", async () => {
   await expectText(page, "Completed");
   await expectText(page, "Events read");
   await review(page, "erasure-by-text");
+  const links = page.locator(".notice").filter({ hasText: "Left alone" }).getByRole("link");
+  expect(await links.count()).toBe(nearMisses.length);
+  await links.last().click();
+  await page.getByRole("heading", { name: "Journey" }).waitFor();
   await goTo(page, "Events");
   await expectText(page, "malou@example.com");
-  expect(await page.getByText("Lou@Example.com", { exact: false }).allInnerTexts()).toEqual([
-    expect.stringContaining("malou"),
-  ]);
+  const left = await page.getByText("Lou@Example.com", { exact: false }).allInnerTexts();
+  expect(left.map((text) => /\w+@example\.com/i.exec(text)![0]).toSorted()).toEqual(nearMisses.toSorted());
 });

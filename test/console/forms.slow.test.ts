@@ -1,10 +1,14 @@
+import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type Page } from "playwright-core";
 import { Webhook } from "standardwebhooks";
 import { describe, expect, it } from "vitest";
 
+import { Provider } from "#gen/weir/v1/signature_pb.ts";
+import { type WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
+
 import { button, confirm, expectText, goTo, reviewBothWidths, rows } from "../support/console/admin.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
-import { reviewPortal, usePortal } from "./portal.ts";
+import { PLACED, reviewPortal, usePortal } from "./portal.ts";
 
 const { suite, operator, openPortal, send, addEndpoint } = await usePortal();
 
@@ -15,6 +19,12 @@ const endpointsOf = async (tenant: string) =>
   (await operator().subscriptions.listSubscriptions({ parent: `tenants/${tenant}` })).subscriptions;
 const typeOf = async (type: string) =>
   (await operator().eventTypes.getEventType({ name: `eventTypes/${type}` })).eventType;
+
+const updateWebhook = (name: string, value: MessageInitShape<typeof WebhookSchema>) =>
+  operator().subscriptions.updateSubscription({
+    subscription: { name, destination: { case: "webhook", value } },
+    updateMask: { paths: ["webhook"] },
+  });
 
 /** After `skipped` calls of a method, lets one more take effect, and loses its response and every later request. */
 async function loseResponse(page: Page, method: string, skipped = 0): Promise<() => Promise<void>> {
@@ -32,16 +42,19 @@ describe("an event type", () => {
   it("names the tenants' endpoints that lose it before it turns private", async () => {
     const name = "eventTypes/shared";
     await operator().eventTypes.updateEventType({ eventType: { name, public: true } });
-    await addEndpoint("acme", "Everything", "http://127.0.0.1:1/");
+    const receiver = await addEndpoint("acme", "Shared", "http://127.0.0.1:1/", 'type = "shared"');
+    await operator().subscriptions.pauseSubscription({ name: receiver });
+    await send("acme", "shared", "shared-1", "shared-2");
     await addEndpoint("acme", "Unrelated", "http://127.0.0.1:1/", 'type = "other"');
     const page = await suite.open(`event-types?name=${name}`);
     await expect
       .poll(() => rows(page, "Subscriptions").allInnerTexts())
-      .toEqual([expect.stringContaining("acme/everything")]);
+      .toEqual([expect.stringContaining("acme/shared")]);
     await reviewBothWidths(page, "type-receivers");
     await button(page, "Edit").click();
     const dialog = page.getByRole("dialog");
-    const consequence = /1 subscription of 1 tenant stops getting it.*unfinished deliveries .* are cancelled/;
+    const consequence =
+      /1 subscription of 1 tenant stops getting it.*unfinished deliveries .* are cancelled.* that is 2 deliveries/;
 
     await page.getByLabel("Public").uncheck();
     await button(page, "Save").click();
@@ -53,6 +66,20 @@ describe("an event type", () => {
     expect(await typeOf("shared")).toMatchObject({ public: true });
     await confirm(page, "remove", "Remove description");
     await rows(page, "Event types").first().waitFor();
+  });
+
+  it("that turns private no longer leaves its endpoints looking active", async () => {
+    const name = "eventTypes/withdrawn";
+    await operator().eventTypes.updateEventType({ eventType: { name, public: true } });
+    await addEndpoint("left", "Narrow", "http://127.0.0.1:1/", 'type = "withdrawn"');
+    await addEndpoint("left", "Wide", "http://127.0.0.1:1/", `type = "withdrawn" OR type = "${PLACED}"`);
+    await operator().eventTypes.deleteEventType({ name });
+    const page = await openPortal("left");
+    await expect
+      .poll(() => rows(page, "Endpoints").allInnerTexts())
+      .toEqual([expect.stringContaining("Receives nothing"), expect.stringContaining("Active")]);
+    await page.getByRole("link", { name: "Wide" }).click();
+    await expectText(page, /^We do not currently send withdrawn\.$/);
   });
 
   it("keeps the changes of two people who describe it at once", async () => {
@@ -191,6 +218,69 @@ describe("a subscription", () => {
     expect(await endpointsOf("paused")).toMatchObject([{ description: "The tenant's", filter }]);
   });
 
+  it("asks before it replaces a header's value or a secret URL that someone else has saved", async () => {
+    await using receiver = await startReceiver();
+    const name = await addEndpoint("hidden", "Shop", receiver.url);
+    const save = (value: string) =>
+      updateWebhook(name, { url: `${receiver.url}/${value}`, secretUrl: true, headers: { "X-Key": value } });
+    const lastRequest = async () => {
+      await operator().subscriptions.testSubscription({ name });
+      const { path, headers } = receiver.requests.at(-1)!;
+      return [path.split("/").at(-1), headers["x-key"]];
+    };
+    await save("first");
+    const page = await suite.open(`subscriptions?name=${name}&edit=1`);
+    await page.getByLabel("Endpoint URL").fill(`${receiver.url}/mine`);
+    await page.getByLabel("Value of header 1").fill("mine");
+    await save("theirs");
+    await button(page, "Save changes").click();
+    await expectText(page, "URL may also have been changed elsewhere");
+    await expectText(page, "Headers: X-Key may also have been changed elsewhere");
+    await reviewBothWidths(page, "secret-conflict");
+    expect(await lastRequest()).toEqual(["theirs", "theirs"]);
+    await button(page, "Save changes").click();
+    await button(page, "Pause").waitFor();
+    expect(await lastRequest()).toEqual(["mine", "mine"]);
+
+    // Without someone else's change, one click saves a new value.
+    await button(page, "Edit").click();
+    await page.getByLabel("Value of header 1").fill("alone");
+    await button(page, "Save changes").click();
+    await button(page, "Pause").waitFor();
+    expect(await lastRequest()).toEqual(["mine", "alone"]);
+  });
+
+  it("keeps the headers that two people add at once", async () => {
+    await using receiver = await startReceiver();
+    const name = await addEndpoint("headers", "Shop", receiver.url);
+    const page = await openPortal("headers", `edit?name=${name}`);
+    await page.getByText("Advanced:").click();
+    await button(page, "Add header").click();
+    await page.getByLabel("Name of header 1").fill("X-Mine");
+    await page.getByLabel("Value of header 1").fill("mine");
+    await updateWebhook(name, { url: receiver.url, headers: { "X-Theirs": "theirs" } });
+    await button(page, "Save changes").click();
+    await expectText(page.getByRole("alert"), "The form now has those changes and yours");
+    expect(await page.getByLabel("Name of header 2").inputValue()).toBe("X-Theirs");
+    await button(page, "Save changes").click();
+    await button(page, "Pause").waitFor();
+    await operator().subscriptions.testSubscription({ name });
+    expect(receiver.requests.at(-1)!.headers).toMatchObject({ "x-mine": "mine", "x-theirs": "theirs" });
+  });
+
+  it("asks before it rotates a key that someone else has just rotated", async () => {
+    const name = await addEndpoint("rotated", "Shop", "http://127.0.0.1:1/");
+    const page = await openPortal("rotated", `endpoint?name=${name}`);
+    await button(page, "More actions").click();
+    await page.getByRole("menuitem", { name: "Rotate signing key…" }).click();
+    await page.getByLabel("Type rotate to confirm").waitFor();
+    await operator().subscriptions.rotateSecret({ name });
+    await confirm(page, "rotate", "Rotate key");
+    await expectText(page.getByRole("alert"), "Someone may have replaced the secret already");
+    await button(page, "Rotate key").click();
+    await button(page, "I have saved it").waitFor();
+  });
+
   it("loses its buttons when it is deleted, and its form keeps the text", async () => {
     const name = await addEndpoint("deleted", "Shop", "http://127.0.0.1:1/");
     const portal = await openPortal("deleted", `edit?name=${name}`);
@@ -250,4 +340,46 @@ it("keeps someone else's change to a tenant", async () => {
   await expect
     .poll(async () => (await operator().tenants.getTenant({ name })).tenant)
     .toMatchObject({ displayName: "Mine", limits: { pulls: 7 } });
+});
+
+it("asks before it replaces an inbound webhook's secret that someone else has just replaced", async () => {
+  const name = "sources/rotated";
+  const source = { scheme: { provider: Provider.GITHUB } };
+  await operator().sources.createSource({ sourceId: "rotated", source, secret: "first" });
+  const page = await suite.open(`sources?name=${name}`);
+  await button(page, "More actions").click();
+  await page.getByRole("menuitem", { name: /^Rotate/ }).click();
+  await page.getByLabel("New secret", { exact: true }).fill("mine");
+  await operator().sources.rotateSourceSecret({ name, secret: "theirs" });
+  await button(page, "Rotate secret").click();
+  await expectText(page.getByRole("alert"), "Someone may have replaced the secret already");
+  await button(page, "Rotate secret").click();
+  await expectText(page, "Secret rotated.");
+});
+
+it("warns that a rate of 0 locks a tenant out, before it is saved and afterwards", async () => {
+  const name = "tenants/locked";
+  await operator().tenants.updateTenant({ tenant: { name, displayName: "Locked" } });
+  const page = await suite.open(`tenants?name=${name}`);
+  await button(page, "Edit").click();
+  expect(await page.getByText("A limit of 0").count()).toBe(0);
+  await page.getByLabel("Requests per second").fill("0");
+  await expectText(page.getByRole("dialog"), "That locks the tenant out");
+  await button(page, "Save changes").click();
+  await expectText(page.getByRole("main"), "That locks the tenant out");
+});
+
+// This comes last, because its subscriptions would fill the lists of the other tests.
+it("reads only some of very many tenants' subscriptions for a public type, and says so", async () => {
+  const parent = "tenants/many";
+  await operator().tenants.updateTenant({ tenant: { name: parent, limits: { subscriptions: 1000 } } });
+  const subscription = { destination: { case: "pull", value: {} } } as const;
+  for (let n = 0; n <= 600; n += 1)
+    await operator().subscriptions.createSubscription({ parent, subscriptionId: `pull-${n}`, subscription });
+  const { totalSize } = await operator().subscriptions.listSubscriptions({
+    parent: "tenants/-",
+    pageSize: 1,
+  });
+  const page = await suite.open(`event-types?name=eventTypes/${PLACED}`);
+  await expectText(page, `The list is incomplete: it leaves ${totalSize - 600} subscription`);
 });

@@ -40,7 +40,15 @@ const COLUMNS: readonly Column<AuditEntry>[] = [
       </>
     ),
   },
-  { header: "Resource", cell: ({ resource }) => <Resource name={resource} /> },
+  {
+    header: "Resource",
+    cell: (entry) =>
+      isUnread(entry) ? (
+        <span className="muted">Unknown: the request was not read</span>
+      ) : (
+        <Resource name={entry.resource} />
+      ),
+  },
   { header: "Result", width: 220, cell: ({ result }) => <Result result={result} /> },
 ];
 
@@ -131,7 +139,7 @@ function EntryDialog({
           ["Result", <Result result={entry.result} />],
         ]}
       />
-      {entry.result === "SCOPE_MISSING" && !entry.detail?.["request"] ? (
+      {isUnread(entry) ? (
         <p className="muted">
           The call was rejected before its request was read. Repeats within a minute have no entry.
         </p>
@@ -140,6 +148,11 @@ function EntryDialog({
       )}
     </Dialog>
   );
+}
+
+/** Whether the call lacked its method's scope. The server never reads the request of such a call. */
+function isUnread({ result, detail = {} }: AuditEntry): boolean {
+  return result === "SCOPE_MISSING" && Object.keys(detail).length === 0;
 }
 
 function Resource({ name }: { readonly name: string }) {

@@ -1,5 +1,5 @@
 import { type Erasure, ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
-import { Count, labelOf } from "../admin/values.tsx";
+import { Count, EventLink, labelOf } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
 import { Details } from "../ui/details.tsx";
 import { Badge, Notice } from "../ui/feedback.tsx";
@@ -43,13 +43,13 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
       {Boolean(counts?.nearMisses) && (
         <Notice tone="warning">
           Left alone, with the text inside a longer word or address: {plural(counts!.nearMisses, "event")}.
-          <Examples names={erasure.nearMissExamples} />
+          <Examples names={erasure.nearMissExamples} total={counts?.nearMisses} />
         </Notice>
       )}
       {unexamined.length > 0 && (
         <Notice tone="warning">
           Not examined: {unexamined.join(", ")}.
-          <Examples names={erasure.unexaminedExamples} />
+          <Examples names={erasure.unexaminedExamples} total={counts?.unexaminedPayloads} />
         </Notice>
       )}
       {unreachedOutboxes.length > 0 && (
@@ -59,8 +59,25 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
   );
 }
 
-function Examples({ names }: { readonly names: readonly string[] }) {
-  return names.length > 0 && ` For example: ${names.slice(0, 3).join(", ")}`;
+/** Links to all the events that the server has named, of `total`. */
+function Examples({
+  names,
+  total = 0n,
+}: {
+  readonly names: readonly string[];
+  readonly total: bigint | undefined;
+}) {
+  if (names.length === 0) return null;
+  return (
+    <>
+      {total > names.length && ` These are the first ${names.length}:`}
+      {names.map((name, index) => (
+        <div key={index}>
+          <EventLink name={name} />
+        </div>
+      ))}
+    </>
+  );
 }
 
 /** Why an erasure makes no progress, or has refused to erase. */

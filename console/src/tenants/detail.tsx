@@ -15,7 +15,7 @@ import { Details } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";
 import { toast } from "../ui/toast.tsx";
-import { EditDialog, LIMITS } from "./edit-dialog.tsx";
+import { EditDialog, LIMITS, ZeroLimits } from "./edit-dialog.tsx";
 import { TenantHealth } from "./health.tsx";
 import { tenantLabel } from "./names.ts";
 import { OpenPortalButton } from "./open-portal.tsx";
@@ -53,6 +53,7 @@ export function TenantDetail({ name }: { readonly name: string }) {
       description={current?.displayName}
       actions={actions}
     >
+      <ZeroLimits isZero={(key) => current?.effectiveLimits?.[key] === 0} />
       <Loaded query={query}>
         {({ tenant }) => (
           <div className="admin-split">

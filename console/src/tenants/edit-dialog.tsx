@@ -2,6 +2,7 @@ import { useState } from "react";
 
 import { type Tenant, TenantLimitsSchema } from "#gen/weir/v1/tenant_pb.ts";
 import { api } from "../admin/clients.ts";
+import { Notice } from "../ui/feedback.tsx";
 import { TextField } from "../ui/forms/fields.tsx";
 import { FormDialog } from "../ui/forms/form-dialog.tsx";
 import { useEdit } from "../ui/forms/use-edit.tsx";
@@ -18,9 +19,11 @@ export const LIMITS = [
   ["requestsPerSecond", "Requests per second"],
 ] as const;
 
+type Limit = (typeof LIMITS)[number][0];
+
 const LIMIT = /^\d{0,9}$/;
 
-type Texts = Readonly<Record<"displayName" | (typeof LIMITS)[number][0], string>>;
+type Texts = Readonly<Record<"displayName" | Limit, string>>;
 
 function textsOf({ displayName, limits }: Tenant): Texts {
   return {
@@ -80,7 +83,21 @@ export function EditDialog({ tenant, onClose }: { readonly tenant: Tenant; reado
           />
         ))}
       </div>
+      <ZeroLimits isZero={(key) => texts[key] !== "" && Number(texts[key]) === 0} />
       {edit.conflicts}
     </FormDialog>
+  );
+}
+
+/** Warns of the limits that are 0, which people take to mean "no limit". */
+export function ZeroLimits({ isZero }: { readonly isZero: (limit: Limit) => boolean }) {
+  const labels = LIMITS.filter(([key]) => isZero(key)).map(([, label]) => label);
+  if (labels.length === 0) return null;
+  return (
+    <Notice tone="warning">
+      <strong>A limit of 0 allows none: {labels.join(", ")}.</strong>{" "}
+      {isZero("requestsPerSecond") &&
+        "That locks the tenant out: its portal, its tokens and its viewer tokens do not work. Its endpoints still get events."}
+    </Notice>
   );
 }

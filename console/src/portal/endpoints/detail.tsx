@@ -22,13 +22,14 @@ import { Loaded, Panel } from "../../ui/panel.tsx";
 import { Time } from "../../ui/time.tsx";
 import { IfWritable } from "../account.tsx";
 import { DeliveryList } from "../deliveries/list.tsx";
+import { useCatalogue } from "../queries.ts";
 import { VerifyCode } from "../verify.tsx";
 import { EndpointActions } from "./actions.tsx";
 import { DiscardButton } from "./discard.tsx";
-import { addressOf, EndpointBadge, endpointLabel } from "./labels.tsx";
+import { addressOf, EndpointBadge, endpointLabel, useMatchesNoType } from "./labels.tsx";
 import { ResendButton, SendFailedButton } from "./resend.tsx";
 import { ResendProgress } from "./resend-progress.tsx";
-import { labelOf, selectionOf } from "./selection.ts";
+import { includesType, labelOf, selectionOf } from "./selection.ts";
 
 /** One endpoint: its health, settings and deliveries. */
 export default function EndpointPage() {
@@ -47,6 +48,7 @@ export default function EndpointPage() {
           endpoint && (
             <>
               <Problem endpoint={endpoint} />
+              <MissingTypes endpoint={endpoint} />
               <Summary endpoint={endpoint} />
               <Verification endpoint={endpoint} />
               <div className="stats">
@@ -69,6 +71,25 @@ export default function EndpointPage() {
         }
       </Loaded>
     </DetailPage>
+  );
+}
+
+/** Names the types that an endpoint asks for, and that are not public. */
+function MissingTypes({ endpoint }: { readonly endpoint: Subscription }) {
+  const types = useCatalogue().data;
+  const matchesNoType = useMatchesNoType(endpoint);
+  if (types === undefined) return null;
+  const missing = selectionOf(endpoint.filter).patterns.filter(
+    (pattern) => pattern.text !== "" && !types.some(({ type }) => includesType([pattern], type)),
+  );
+  if (missing.length === 0 && !matchesNoType) return null;
+  return (
+    <Notice tone="warning">
+      {matchesNoType && (
+        <strong>This endpoint receives nothing, because it matches none of our event types. </strong>
+      )}
+      {missing.length > 0 && `We do not currently send ${missing.map(labelOf).join(", ")}.`}
+    </Notice>
   );
 }
 
