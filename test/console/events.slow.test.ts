@@ -70,8 +70,9 @@ test("an export has the page's rows although its time range has moved on, and is
   await page.clock.setFixedTime(Date.now() + 3_600_000);
   const exporting = page.waitForRequest("**/ExportEvents");
   expect(await exported(page, "CSV")).toContain("on-the-page");
-  // The server's clock cannot be moved, so this checks that the request does not depend on it.
-  expect(String((await exporting).postDataBuffer())).toMatch(/time >= .{1,2}\d{4}-/);
+  // The server's clock cannot be moved, so this checks that the request reaches back by the hour that has passed.
+  const [, amount, unit] = /time >= now-(\d+)([sm])/.exec(String((await exporting).postDataBuffer()))!;
+  expect(Number(amount) / (unit === "s" ? 60 : 1)).toBeGreaterThanOrEqual(65);
 
   await page.getByRole("switch", { name: "Live" }).click();
   await expect.poll(() => button(page, "Export").getAttribute("aria-description")).toContain("live tail");

@@ -15,7 +15,7 @@ import { toast } from "../ui/toast.tsx";
 import { csvRecord } from "./csv.ts";
 import { requestOf, search } from "./queries.ts";
 import { cellText, rowMaker } from "./rows.ts";
-import { filterAt } from "./selection.ts";
+import { filterAsOf } from "./selection.ts";
 import { type View } from "./view.ts";
 
 /** The file is built in the browser's memory. */
@@ -41,7 +41,6 @@ interface ExportDialogProps {
 
 /** Downloads all events that match a view. A range such as "Last 5 minutes" begins where it did for the page's search. */
 export default function ExportDialog({ view, searchedAt, onClose }: ExportDialogProps) {
-  const [filter] = useState(() => filterAt(view, searchedAt || Date.now()));
   const [format, setFormat] = useState<Format>("ndjson");
   const [{ count, searchedTo }, setProgress] = useState<ExportProgress>({ count: 0 });
   const running = useRef<AbortController>(undefined);
@@ -50,6 +49,7 @@ export default function ExportDialog({ view, searchedAt, onClose }: ExportDialog
     async mutationFn() {
       running.current = new AbortController();
       setProgress({ count: 0 });
+      const filter = filterAsOf(view, searchedAt === 0 ? 0 : Date.now() - searchedAt);
       return await exportEvents(view, filter, format, running.current.signal, setProgress);
     },
     onSuccess({ file, exported, isComplete }) {
@@ -75,7 +75,7 @@ export default function ExportDialog({ view, searchedAt, onClose }: ExportDialog
       onSubmit={() => mutate()}
       footer={footer}
     >
-      <CodeBlock label="Filter" text={filter || "All events"} />
+      <CodeBlock label="Filter" text={requestOf(view).filter || "All events"} />
       <div className="row">
         <Segmented
           label="Format"
