@@ -31,13 +31,18 @@ export function SkippedNotice({ consumer }: { readonly consumer: Consumer }) {
   );
   return (
     <>
-      <Notice tone="warning" action={actions}>
-        <strong>This consumer group has skipped up to {plural(records, "record")}.</strong> Their events were
-        neither stored nor delivered. No sum is complete until you rewind to store them, or acknowledge the
-        skip.{" "}
-        {storableRecords !== undefined &&
-          storableRecords < records &&
-          `The event log still has ${storableRecords === 0n ? "none" : formatCount(storableRecords)} of them.`}
+      <Notice tone="warning">
+        <div className="stack">
+          <p>
+            <strong>This consumer group has skipped up to {plural(records, "record")}.</strong> Their events
+            were neither stored nor delivered. No sum is complete until you rewind to store them, or
+            acknowledge the skip.{" "}
+            {storableRecords !== undefined &&
+              storableRecords < records &&
+              `The event log still has ${storableRecords === 0n ? "none" : formatCount(storableRecords)} of them.`}
+          </p>
+          {actions}
+        </div>
       </Notice>
       {dialog === "rewind" && <RestartDialog consumer={consumer} rewindTo={rewindOffsets} onClose={close} />}
       {dialog === "acknowledge" && <AcknowledgeDialog name={name} onClose={close} />}
