@@ -111,6 +111,30 @@ test("reads every element of an array and every field, and counts an event once"
   ).toMatchObject({ count: 2, sum: "3", missing: 1, notNumbers: 1 });
 });
 
+test("an aggregation that is refused memory in the middle of a batch leaves nothing for the next", () => {
+  const { plan } = start({ groupBy: ["id"], sum: "data.v" });
+  function addRows(aggregation: Aggregation, places: number): void {
+    const keyIds = Int32Array.from(["a", "b"], (id) => aggregation.keys[0]!.idOfValue(id));
+    const values = [{ units: [1, 2], places, valueAt: () => undefined }];
+    aggregation.addRows({ rows: [0, 1], keyIds: [keyIds], values, erased: undefined, positions: undefined });
+  }
+  let isFull = false;
+  const refused = new Aggregation({
+    ...plan,
+    reserveMemory() {
+      if (isFull) throw new Error("No room.");
+    },
+  });
+  addRows(refused, 0);
+  isFull = true;
+  // Other decimal places move a group's sum to a big integer, which takes memory.
+  expect(() => addRows(refused, 1)).toThrow("No room.");
+
+  const next = new Aggregation(plan);
+  addRows(next, 0);
+  expect(totalsOfAll(next)).toMatchObject({ count: 2, sum: "3" });
+});
+
 test("groups values as text, largest sum first", () => {
   const { groups } = addUp(
     { groupBy: ["data.v"], sum: "data.v" },

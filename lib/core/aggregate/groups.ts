@@ -1,7 +1,8 @@
-import { type Batch, GAP, type Positions } from "./columns.ts";
+import { type Batch, GAP, GAP_COMBINATIONS, type Positions } from "./columns.ts";
 import { free, grown, type Memory } from "./memory.ts";
 import { Numbers } from "./numbers.ts";
 import { type AggregatePlan } from "./query.ts";
+import { countByGaps } from "./subtotals.ts";
 
 // A group is an index into flat arrays, because 100,000 objects would make the garbage collector pause the process. Each
 // array has a fixed number of cells for each group. With two groupings, the key ids of the group 3 are at 6 and 7.
@@ -25,8 +26,6 @@ export interface Latest {
 }
 
 const FIRST_CAPACITY = 64;
-/** Events are counted by their {@link GAP} bits. An erased event counts as nothing else, so its cell is the last. */
-const EVENT_CELLS = GAP.erased + 1;
 /** The cells of a latest event. Its time takes two, because a double cannot hold every time in microseconds. */
 const LATEST = { day: 0, time: 1, partition: 2, offset: 3, cells: 4 } as const;
 
@@ -41,6 +40,7 @@ export class Groups {
   readonly #latestCells: number;
   #capacity = 0;
   #keyIds = new Int32Array(0);
+  /** For each group, the number of events with each combination of gaps. */
   #events = new Float64Array(0);
   #latest = new Float64Array(0);
 
@@ -67,30 +67,36 @@ export class Groups {
 
   /** Counts an event with these {@link GAP} bits. */
   countEvent(group: number, gaps: number): void {
-    this.#events[group * EVENT_CELLS + Math.min(gaps, GAP.erased)]! += 1;
+    this.#events[group * GAP_COMBINATIONS + gaps]! += 1;
   }
 
   /** Counts the events of a batch, once all its gaps are marked. */
-  countEvents({ indexes, gaps }: Batch): void {
-    for (let at = 0; at < gaps.length; at += 1) this.countEvent(indexes[at]!, gaps[at]!);
+  countEvents(batch: Batch): void {
+    countByGaps(batch, this.#events);
   }
 
   /** The number of all events in a group. */
   countOf(group: number): number {
     let count = 0;
-    for (let cell = 0; cell < EVENT_CELLS; cell += 1) count += this.#events[group * EVENT_CELLS + cell]!;
+    for (let cell = 0; cell < GAP_COMBINATIONS; cell += 1)
+      count += this.#events[group * GAP_COMBINATIONS + cell]!;
     return count;
   }
 
+  /** An erased event counts as nothing else. */
   countsOf(group: number): Counts {
-    const withGaps = (gaps: number): number => this.#events[group * EVENT_CELLS + gaps]!;
-    const withBoth = withGaps(GAP.missing | GAP.notNumber);
-    return {
-      count: this.countOf(group),
-      missing: withGaps(GAP.missing) + withBoth,
-      notNumbers: withGaps(GAP.notNumber) + withBoth,
-      erased: withGaps(GAP.erased),
-    };
+    const counts = { count: 0, missing: 0, notNumbers: 0, erased: 0 };
+    for (let gaps = 0; gaps < GAP_COMBINATIONS; gaps += 1) {
+      const events = this.#events[group * GAP_COMBINATIONS + gaps]!;
+      counts.count += events;
+      if ((gaps & GAP.erased) !== 0) {
+        counts.erased += events;
+        continue;
+      }
+      if ((gaps & GAP.missing) !== 0) counts.missing += events;
+      if ((gaps & GAP.notNumber) !== 0) counts.notNumbers += events;
+    }
+    return counts;
   }
 
   /**
@@ -136,8 +142,8 @@ export class Groups {
   /** Adds a group's counts and numbers to those of all groups together. No group can be added afterwards. */
   addToTotal(group: number): void {
     const total = this.size;
-    for (let cell = 0; cell < EVENT_CELLS; cell += 1)
-      this.#events[total * EVENT_CELLS + cell]! += this.#events[group * EVENT_CELLS + cell]!;
+    for (let cell = 0; cell < GAP_COMBINATIONS; cell += 1)
+      this.#events[total * GAP_COMBINATIONS + cell]! += this.#events[group * GAP_COMBINATIONS + cell]!;
     for (const numbers of this.numbers) numbers.merge(total, group);
   }
 
@@ -148,11 +154,11 @@ export class Groups {
   }
 
   #grow(capacity: number): void {
-    const doubles = EVENT_CELLS + this.#latestCells;
+    const doubles = GAP_COMBINATIONS + this.#latestCells;
     const bytes = doubles * Float64Array.BYTES_PER_ELEMENT + this.#groupings * Int32Array.BYTES_PER_ELEMENT;
     this.#memory.add((capacity - this.#capacity) * bytes);
     this.#keyIds = grown(this.#keyIds, capacity * this.#groupings);
-    this.#events = grown(this.#events, capacity * EVENT_CELLS);
+    this.#events = grown(this.#events, capacity * GAP_COMBINATIONS);
     this.#latest = grown(this.#latest, capacity * this.#latestCells);
     for (const numbers of this.numbers) numbers.grow(capacity);
     this.#capacity = capacity;

@@ -6,6 +6,7 @@ import { asDecimal } from "./fields.ts";
 import { LongNumbers } from "./long-numbers.ts";
 import { free, grown, type Memory } from "./memory.ts";
 import { type Measure } from "./names.ts";
+import { type Subtotal, sumByGroup } from "./subtotals.ts";
 
 // Adds up one field exactly, for all groups. A short number is added as a scaled integer in a double: 19.9 and 0.1 are 199
 // and 1 units with one decimal place. If 0.25 follows, the 200 units move to the group's `LongNumbers`, and the double
@@ -27,9 +28,6 @@ const PLACES = 2;
 const MIN = 3;
 const MAX = 4;
 const CELLS = 5;
-
-/** The rows of a batch that have a scaled integer. All aggregations share this array, because adding never pauses. */
-let scaledRows = new Int32Array(0);
 
 /** The fewest decimal places, at least `from`, that make a payload's number an integer below {@link MAX_UNITS}; or -1. */
 export function placesOf(number: number, from: number): number {
@@ -69,7 +67,8 @@ export class Numbers {
     const value = typeof node === "string" && SHORT_NUMBER.test(node) ? Number(node) : node;
     const places = typeof value === "number" ? placesOf(value, this.#cells[group * CELLS + PLACES]!) : -1;
     if (places >= 0) {
-      this.#addScaled(group, Math.round((value as number) * POWERS[places]!), places);
+      const units = Math.round((value as number) * POWERS[places]!);
+      this.#addScaled(group, { count: 1, sum: units, min: units, max: units }, places);
       return 0;
     }
     // Both readers limit the exponent.
@@ -84,10 +83,13 @@ export class Numbers {
   addColumn(batch: Batch, column: ValueColumn): void {
     const { rows, indexes, gaps } = batch;
     const { units, places = 0 } = column;
-    if (units !== undefined && this.#addScaledRows(batch, units, places)) return;
+    // Larger numbers are added one by one, so that no subtotal can lose a digit.
+    const limit = MAX_UNITS / rows.length;
+    const take = (group: number, subtotal: Subtotal): void => this.#addScaled(group, subtotal, places);
+    if (units !== undefined && sumByGroup(batch, units, limit, take)) return;
     for (let at = 0; at < rows.length; at += 1) {
       const row = rows[at]!;
-      const isLeft = units === undefined || units[row] === Infinity;
+      const isLeft = units === undefined || Math.abs(units[row]!) >= limit;
       if (isLeft && gaps[at]! < GAP.erased) gaps[at]! |= this.add(indexes[at]!, column.valueAt(row));
     }
   }
@@ -124,43 +126,16 @@ export class Numbers {
     free(this.#cells);
   }
 
-  /**
-   * Adds the rows that have a scaled integer, and marks those without a value. Returns whether those were all. It does not
-   * branch on whether an event has the field, because the processor cannot predict that.
-   */
-  #addScaledRows({ rows, indexes, gaps }: Batch, units: ArrayLike<number>, places: number): boolean {
-    const { length } = rows;
-    if (scaledRows.length < length) scaledRows = new Int32Array(length);
-    const scaled = scaledRows;
-    let count = 0;
-    let hasOthers = 0;
-    for (let at = 0; at < length; at += 1) {
-      const number = units[rows[at]!]!;
-      const isScaled = +(number < Infinity);
-      const isOther = +(number === Infinity);
-      scaled[count] = at;
-      count += isScaled & +(gaps[at]! < GAP.erased);
-      hasOthers |= isOther;
-      gaps[at]! |= GAP.missing * (1 - isScaled - isOther);
-    }
-    for (let next = 0; next < count; next += 1) {
-      const at = scaled[next]!;
-      this.#addScaled(indexes[at]!, units[rows[at]!]!, places);
-    }
-    return hasOthers === 0;
-  }
-
-  /** Adds a number that was multiplied by `POWERS[places]`. */
-  #addScaled(group: number, units: number, places: number): void {
+  /** Adds numbers that were multiplied by `POWERS[places]`. Their sum is below {@link MAX_UNITS}, whatever its sign. */
+  #addScaled(group: number, { count, sum, min, max }: Subtotal, places: number): void {
     const cells = this.#cells;
     const start = group * CELLS;
-    if (cells[start + PLACES] !== places || Math.abs(cells[start + UNITS]!) > MAX_PARTIAL_SUM)
-      this.#carry(group, places);
-    cells[start + COUNT]! += 1;
-    cells[start + UNITS]! += units;
-    const number = units / POWERS[places]!;
-    if (number < cells[start + MIN]!) cells[start + MIN] = number;
-    if (number > cells[start + MAX]!) cells[start + MAX] = number;
+    const hasRoom = cells[start + PLACES] === places && Math.abs(cells[start + UNITS]!) <= MAX_PARTIAL_SUM;
+    if (!hasRoom) this.#carry(group, places);
+    cells[start + COUNT]! += count;
+    cells[start + UNITS]! += sum;
+    cells[start + MIN] = Math.min(cells[start + MIN]!, min / POWERS[places]!);
+    cells[start + MAX] = Math.max(cells[start + MAX]!, max / POWERS[places]!);
   }
 
   /** Empties a group's double into its long sum, so that the double can take numbers with these decimal places. */
