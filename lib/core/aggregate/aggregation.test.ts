@@ -293,6 +293,8 @@ test.each([
   [{ max: "tip" }, '"tip". Write data.tip'],
   [{ groupBy: ["tenant"] }, "or ext.tenant for an extension"],
   [{ groupBy: ["quarter"] }, "or by minute, 5m, 10m, 15m, 30m, hour, day, week or month"],
+  [{ groupBy: ["1h"] }, '"1h". To group by time, use minute'],
+  [{ groupBy: ["day,type"] }, "Name one field at a time, instead of a list"],
   [{ groupBy: ["hours"] }, "Did you mean hour?"],
   [{ groupBy: ["partition"] }, "A position in the event log"],
   [{ percentileOf: "latency" }, 'percentiles of "latency". Write data.latency'],

@@ -112,13 +112,16 @@ export function describeGaps(stats: Stats, query: StatsQuery): string[] {
   if (stats.complete) return [];
   const numberFields = new Set(NUMBER_KEYS.flatMap((key) => query[key] ?? []));
   const allFields = query.distinct === undefined ? numberFields : new Set([...numberFields, query.distinct]);
+  const uncountable = query.distinct?.startsWith("data.")
+    ? `, or null, an object or an array in ${query.distinct}`
+    : "";
   const lost = query.latest ? stats.groups.filter(({ latest }) => latest === undefined).length : 0;
   const some = (count: number, one: string, many: string, rest: string): string[] =>
     count === 0 ? [] : [`${plural(count, one, many)} ${rest}`];
   return [
     ...(stats.storingBehind ? [STORING_BEHIND] : []),
     ...(stats.mayBeLost ? [MAY_BE_LOST] : []),
-    ...some(missing, "event has", "events have", `no ${[...allFields].join(" or ")}.`),
+    ...some(missing, "event has", "events have", `no ${[...allFields].join(" or ")}${uncountable}.`),
     ...some(
       notNumbers,
       "event has",

@@ -11,6 +11,11 @@ import { PARAMETERS } from "./doc.ts";
 
 const NAMES = PARAMETERS.map(({ name }) => name);
 const REPEATED = PARAMETERS.filter(({ schema }) => schema.type === "array").map(({ name }) => name);
+/** The errors of AggregateEvents use its own names for these parameters. */
+const NAMES_OF_FIELDS = new Map([
+  ["group_by", "by"],
+  ["time_zone", "tz"],
+]);
 const MAX_INT32 = 2 ** 31 - 1;
 
 /**
@@ -41,7 +46,7 @@ export function readStatsQuery(query: URLSearchParams): AggregateEventsRequest {
 
 function problemOfParameter(name: string, query: URLSearchParams): string | undefined {
   if (!NAMES.includes(name)) {
-    const meant = nearest(name, NAMES);
+    const meant = NAMES_OF_FIELDS.get(name) ?? nearest(name, NAMES);
     return `Unknown parameter. ${meant === undefined ? `Use ${NAMES.join(", ")}.` : `Did you mean ${meant}?`}`;
   }
   return query.getAll(name).length > 1 && !REPEATED.includes(name) ? "Give it only once." : undefined;
@@ -127,7 +132,8 @@ function readLatest(query: URLSearchParams, fields: RequestFields): boolean {
 }
 
 function readLimit(query: URLSearchParams, fields: RequestFields): number {
-  const text = query.get("limit") ?? "0";
-  if (!/^\d+$/.test(text)) fields.check("limit", "Use a whole number, such as 10.");
+  const text = query.get("limit");
+  if (text === null) return 0;
+  if (!/^0*[1-9]\d*$/.test(text)) fields.check("limit", "Use a whole number above 0, such as 10.");
   return Math.min(Number(text), MAX_INT32);
 }

@@ -195,6 +195,8 @@ test.each([
   ["percentile_of=data.ms&percentiles=p95", "percentiles: Use numbers"],
   ["latest=no", "latest: Use true or false."],
   ["limit=-1", "limit: Use a whole number"],
+  ["limit=0", "limit: Use a whole number above 0"],
+  ["time_zone=UTC", "Did you mean tz?"],
   ["limit=99999999999999999999", "100,000"],
 ])("rejects %s", async (query, message) => {
   expect(await get(query)).toMatchObject({
