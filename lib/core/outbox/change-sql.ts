@@ -1,7 +1,7 @@
 import { NEXT_SEQUENCE } from "./record-sql.ts";
 import { DESCRIBE_CHANGE_SQL, FIXED_FORMATS } from "./row-sql.ts";
 import { SAFE_SEARCH_PATH } from "./sql-parts.ts";
-import { hasPermit, permitOf, SETTINGS_IN_VERSION_1 } from "./watches-sql.ts";
+import { hasPermit, permitOf, SETTING, SETTINGS_IN_VERSION_1 } from "./watches-sql.ts";
 
 /** The setting in which `weir_convert` leaves a change for `weir_watch`, and the label that says which change it is. */
 const CHANGE_SETTING = "'weir.change_' || pg_trigger_depth()";
@@ -101,7 +101,7 @@ begin
     end if;
   end if;
   return weir.record_event_bytes(
-    settings[2] || '.' || kind, settings[1], convert_to(change[3], 'UTF8'), 'application/json', nullif(change[1], ''),
+    ${SETTING.typePrefix} || '.' || kind, ${SETTING.source}, convert_to(change[3], 'UTF8'), 'application/json', nullif(change[1], ''),
     extensions => jsonb_strip_nulls(extensions || weir.change_extensions(tbl)
       || jsonb_build_object('partitionkey', nullif(change[2], ''), 'sequence', ${NEXT_SEQUENCE})));
 end

@@ -1,6 +1,7 @@
 import { keyHash, sequenceValue } from "./record-sql.ts";
 import { INDEX_SCANS_ONLY } from "./sql-parts.ts";
 import { ALL_BUCKETS, BUCKETS } from "./tables-sql.ts";
+import { SETTING } from "./watches-sql.ts";
 
 /** Notes are spread over this many settings, each of a limited length, so that a note costs the same in a bulk change. */
 const NOTE_LISTS = 256;
@@ -52,8 +53,8 @@ declare
   reinsertion text := case when deletions > 0 then concat(file, deletions, ' ', change[1]) end;
   later bigint := weir.take_note(case operation when 'DELETE' then reinsertion else file || new_version end);
   own bigint := case when change is not null then currval('weir.outbox_seq') end;
-  buckets smallint[] := case when settings[7] <> '' then ${ALL_BUCKETS}
-    else array[${keyHash("null", "settings[1]", "change[1]")} & ${BUCKETS - 1}] end;
+  buckets smallint[] := case when ${SETTING.keyColumn} <> '' then ${ALL_BUCKETS}
+    else array[${keyHash("null", SETTING.source, "change[1]")} & ${BUCKETS - 1}] end;
   entry tid;
   number bigint;
 begin

@@ -1,5 +1,6 @@
 import { HAS_NUMBERS_SQL, MAYBE_RENAMED_SQL, RENAMED_SQL } from "./excepted-sql.ts";
 import { literal, SAFE_SEARCH_PATH } from "./sql-parts.ts";
+import { SETTING } from "./watches-sql.ts";
 
 /** The clauses of a function that turns rows into text. A key must give the same subject in every session. */
 export const FIXED_FORMATS: string = `${SAFE_SEARCH_PATH}
@@ -38,10 +39,10 @@ const convertColumns = (names: string): string => `execute (
  * nothing in the schema weir, because it also runs as writers that have no access to it.
  */
 export const DESCRIBE_CHANGE_SQL: string = `declare
-  key_columns text[] := settings[3];
-  watched text[] := settings[4];
-  excepted text[] := coalesce(settings[6], '{}');
-  key_column text := nullif(settings[7], '');
+  key_columns text[] := ${SETTING.primaryKey};
+  watched text[] := ${SETTING.watchedColumns};
+  excepted text[] := coalesce(${SETTING.exceptedColumns}, '{}');
+  key_column text := nullif(${SETTING.keyColumn}, '');
   named text[] := array_remove(case when excepted = '{}' then watched else excepted end || key_column, null);
   column_format text := case when use_casts then '(%1$L, to_jsonb(($1).%1$I), to_jsonb(($2).%1$I))'
     else ${literal(`(%1$L, ${withoutCasts("($1).%1$I")}, ${withoutCasts("($2).%1$I")})`)} end;
@@ -151,14 +152,14 @@ begin
   old_row := old_row - hidden;
   new_row := new_row - hidden;
   if operation <> 'UPDATE' or old_key <> new_key or not coalesce(is_unchanged, old_row = new_row) then
-    if operation = 'UPDATE' and settings[8]::boolean then
+    if operation = 'UPDATE' and ${SETTING.changesOnly}::boolean then
       hidden := array(select key from jsonb_each(new_row - key_columns) where value = old_row -> key);
       old_row := old_row - hidden;
       new_row := new_row - hidden;
     end if;
     begin
       payload := jsonb_build_object('old', old_row, 'new', new_row) || key_change;
-      is_readable := is_readable and length(convert_to(payload, 'UTF8')) <= settings[5]::integer;
+      is_readable := is_readable and length(convert_to(payload, 'UTF8')) <= ${SETTING.maxBytes}::integer;
     exception when others then
       is_readable := false;
     end;

@@ -1,6 +1,6 @@
 import { FIRST_USER_OID, FIXED_FORMATS } from "./row-sql.ts";
 import { BRIEF_LOCK_TIMEOUT, DURABLE_COMMIT } from "./sql-parts.ts";
-import { WATCHES_QUERY } from "./watches-sql.ts";
+import { SETTING, WATCHES_QUERY } from "./watches-sql.ts";
 
 /** The most rows in one chunk of a snapshot. Writers wait for a chunk's rows until it commits. */
 const MAX_CHUNK_ROWS = 10_000;
@@ -62,8 +62,8 @@ begin
     select attname into needs_cast
     from pg_attribute, pg_type own, pg_type base
     where attrelid = tbl and attnum > 0 and own.oid = atttypid
-      and case when settings[6] <> '{}' then attname <> all (settings[6]::text[])
-        else settings[4] = '{}' or attname = any (settings[4]::text[] || key_columns || settings[7]) end
+      and case when ${SETTING.exceptedColumns} <> '{}' then attname <> all (${SETTING.exceptedColumns}::text[])
+        else ${SETTING.watchedColumns} = '{}' or attname = any (${SETTING.watchedColumns}::text[] || key_columns || ${SETTING.keyColumn}) end
       and base.oid = coalesce(nullif(own.typbasetype, 0), nullif(own.typelem, 0), own.oid) and base.oid >= ${FIRST_USER_OID}
       and (base.typtype <> 'e' or exists (select from pg_cast where castsource = base.oid and casttarget = 'json'::regtype));
     if found then

@@ -1,7 +1,7 @@
 import { HAS_NUMBERS_SQL, MAYBE_RENAMED_SQL, numbersOf, RENAMED_SQL } from "./excepted-sql.ts";
 import { KEY_COLUMNS_QUERY } from "./row-sql.ts";
 import { SAFE_SEARCH_PATH, withBriefLocks } from "./sql-parts.ts";
-import { permitOf, SETTINGS_IN_VERSION_1, WATCHES_QUERY } from "./watches-sql.ts";
+import { permitOf, SETTING, SETTINGS_IN_VERSION_1, WATCHES_QUERY } from "./watches-sql.ts";
 
 /** Creates `weir.watch_table` and `weir.unwatch_table`. */
 export const WATCH_FUNCTIONS_SQL: string = `
@@ -66,7 +66,7 @@ begin
     raise exception 'Table % has no column %.', tbl, quote_nullable(unknown_column) using errcode = 'undefined_column';
   end if;
   -- A script that repeats its call after a rename must not publish the renamed column.
-  if except_columns && settings[6]::text[] then
+  if except_columns && ${SETTING.exceptedColumns}::text[] then
     select string_agg(quote_ident(name), ', ') into exposed
     from unnest(case when ${HAS_NUMBERS_SQL} then ${RENAMED_SQL} else ${MAYBE_RENAMED_SQL} end) name
     where name <> all (except_columns);

@@ -1,9 +1,24 @@
 import { literal } from "./sql-parts.ts";
 
-// A watch is stored only in its triggers, so that it survives a schema-only dump. Their arguments are its settings:
-//   1 source, 2 type prefix, 3 primary key columns, 4 watched columns (empty for all), 5 maximum payload size,
-//   6 excepted columns, 7 partition key column (empty for none), 8 whether updates have only the changed columns,
-//   9 the numbers of the excepted columns, if there are any. excepted-sql.ts describes it.
+// A watch is stored only in its triggers, so that it survives a schema-only dump. Their arguments are its settings.
+
+/** The SQL for each setting, in the text array `settings`. */
+export const SETTING = {
+  source: "settings[1]",
+  typePrefix: "settings[2]",
+  primaryKey: "settings[3]",
+  /** Empty for all columns. */
+  watchedColumns: "settings[4]",
+  /** The maximum size of a payload. */
+  maxBytes: "settings[5]",
+  exceptedColumns: "settings[6]",
+  /** The column with the partition key. Empty for none. */
+  keyColumn: "settings[7]",
+  /** Whether updates have only the changed columns. */
+  changesOnly: "settings[8]",
+  /** Set only if there are excepted columns. excepted-sql.ts describes it. */
+  exceptedNumbers: "settings[9]",
+} as const;
 
 /** How many settings a trigger of schema version 1 has. Such a watch has no trigger that converts rows. */
 export const SETTINGS_IN_VERSION_1 = 5;
