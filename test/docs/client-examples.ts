@@ -6,7 +6,7 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "docs/guides/testing.md": runBy(
     "test/sdk/package.slow.test.ts",
     "weir start",
-    "remindLater",
+    "sendInvoice",
     "runHandler",
     "signWebhook",
     "AbortSignal.any",
