@@ -158,3 +158,28 @@ it("shows an endpoint in the portal", async () => {
   await expectText(page.getByRole("table"), "HTTP 200");
   await save(page, "portal", 1520, 950);
 });
+
+it("shows the p95 latency of each route as a chart", async () => {
+  const routes = { "/checkout": 180, "/search": 90, "/cart": 40 };
+  const lastHour = Math.floor(Date.now() / 3_600_000) * 3_600_000;
+  const requests = Object.entries(routes).flatMap(([route, usualMs]) =>
+    Array.from({ length: 480 }, (_, n) => {
+      const isSlow = route === "/checkout" && n >= 120 && n < 180;
+      return {
+        source: "/api",
+        type: "api.request",
+        time: new Date(lastHour - (n + 1) * 120_000),
+        data: { route, ms: Math.round(usualMs * (isSlow ? 2.5 : 1) * (0.6 + Math.random() ** 4)) },
+      };
+    }),
+  );
+  await store(suite.weir, requests);
+  const page = await suite.open(`events?filter=${encodeURIComponent("type = api.request")}&stats=1`, SHARP);
+  const fields = { "Group by": "hour", "Then by": "data.route", "Percentiles of": "data.ms", Ranks: "95" };
+  for (const [label, value] of Object.entries(fields))
+    await page.getByLabel(label, { exact: true }).fill(value);
+  await page.getByRole("button", { name: "Calculate" }).click();
+  await page.getByRole("img", { name: "p95 by hour" }).waitFor();
+  await expectText(page, "1,440 events in 48 groups");
+  await save(page, "statistics", 1360, 760);
+});
