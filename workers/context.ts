@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 
+import { type ReadRetention } from "#core/retention/rule.ts";
 import { type EventStore } from "#core/store/store.ts";
 import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type EventLog, type Producer } from "#event-log/log.ts";
@@ -54,6 +55,7 @@ export interface WorkerContext extends WorkerProcess {
   /** The same for storing, which has a connection reserved. */
   readonly storing: Pick<WorkerContext, "db" | "store">;
   readonly maintenance: StoreMaintenance<Tx>;
+  readonly readRetention: ReadRetention;
   /** Absent if PostgreSQL keeps the events. */
   readonly clusterHealth?: StoreProvider["clusterHealth"];
   readonly eventLog: EventLog;
@@ -94,8 +96,9 @@ async function openStore(
   { config, log, telemetry, resources }: WorkerProcess,
   db: Database,
   storingDb: Database,
-): Promise<Pick<WorkerContext, "store" | "storing" | "maintenance" | "clusterHealth">> {
-  const { retention } = config.maintenance;
+): Promise<Pick<WorkerContext, "store" | "storing" | "maintenance" | "readRetention" | "clusterHealth">> {
+  const retention = config.maintenance.retention.age;
+  const readRetention: ReadRetention = async () => config.maintenance.retention;
   const { storeOn, createMaintenance, clusterHealth } = resources.use(
     await openStoreProvider(config.opensearch.cluster),
   );
@@ -107,8 +110,9 @@ async function openStore(
     facetExtensions: config.facets.extensions,
     timeBehindMs: config.limits.timeBehindMs,
     retention,
+    readRetention,
     maxPartitions: config.maintenance.maxTablePartitions,
   });
   const storing = { db: storingDb, store: storeOn(storingDb, { retention }) };
-  return { store: storeOn(db, { retention }), storing, maintenance, clusterHealth };
+  return { store: storeOn(db, { retention }), storing, maintenance, readRetention, clusterHealth };
 }

@@ -62,7 +62,7 @@ export async function prepareInstallation(
     ...options,
     databaseUrl: config.database.url,
     connectTimeoutMs: config.database.connectTimeoutMs,
-    retention: config.maintenance.retention,
+    retention: config.maintenance.retention.age,
     opensearch: config.opensearch.cluster,
     eventLog,
     logKind: eventLogKind(config),

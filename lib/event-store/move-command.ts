@@ -142,6 +142,13 @@ export async function runStoreCommand(
         `The move began with another prefix. Set WEIR_OPENSEARCH_INDEX_PREFIX=${begun.indexPrefix}.`,
       );
     await using cluster = await openCluster(target);
-    await work({ db, cluster, retention: config.maintenance.retention, signal: lock.lost, say, deadLetter });
+    await work({
+      db,
+      cluster,
+      retention: config.maintenance.retention.age,
+      signal: lock.lost,
+      say,
+      deadLetter,
+    });
   }
 }

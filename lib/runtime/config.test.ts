@@ -161,15 +161,16 @@ describe("loadConfig", () => {
 
   it("needs to be told whether retention drops expired events", () => {
     expect(namesOf(["maintenance"], { WEIR_RETENTION: "7d" })).toEqual(["WEIR_RETENTION_DROP"]);
-    expect(loadConfig(["maintenance"], {}).maintenance.retentionDrop).toBe(false);
+    expect(loadConfig(["maintenance"], {}).maintenance.retention.drop).toBe(false);
   });
 
   it("reads a calendar period, and rejects one shorter than the minimum retention", () => {
     const read = (retention: string) =>
-      loadConfig(["maintenance"], { WEIR_RETENTION: retention, WEIR_RETENTION_DROP: "false" }).maintenance;
-    expect(read("13mo")).toMatchObject({ retention: { months: 13, days: 0 }, retentionDrop: false });
-    expect(read("1 d").retention).toEqual({ months: 0, days: 1 });
-    expect(read("").retention).toBeUndefined();
+      loadConfig(["maintenance"], { WEIR_RETENTION: retention, WEIR_RETENTION_DROP: "false" }).maintenance
+        .retention;
+    expect(read("13mo")).toEqual({ age: { months: 13, days: 0 }, drop: false });
+    expect(read("1 d").age).toEqual({ months: 0, days: 1 });
+    expect(read("").age).toBeUndefined();
     for (const bad of ["0d", "12h", "0mo", "13", "1y", "13m", "1201mo", "-5mo", "1.5mo", "99999d"]) {
       const problem: unknown = expect.stringContaining("at least 1mo or 1d");
       const problems = problemsOf(["maintenance"], { WEIR_RETENTION: bad });

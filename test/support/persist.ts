@@ -28,6 +28,7 @@ export function storeMaintenance(
     telemetry,
     log,
     retention,
+    readRetention: async () => ({ age: retention, drop: true }),
     timeBehindMs: 0,
     maxPartitions: 100,
     intervalMs: 50,

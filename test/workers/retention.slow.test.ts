@@ -6,6 +6,7 @@ import { promisify } from "node:util";
 import type pg from "pg";
 import { describe, expect, test } from "vitest";
 
+import { type RetentionRule } from "#core/retention/rule.ts";
 import { subtractAge } from "#core/store/age.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import {
@@ -33,7 +34,8 @@ import { expire, storeMaintenance } from "../support/persist.ts";
 
 const soon = { timeout: 30_000 };
 const NOW = new Date("2021-06-15T12:00:00Z");
-const KEEP: Retention = {
+type Settings = RetentionRule & Omit<Retention, "readRule">;
+const KEEP: Settings = {
   age: { months: 5, days: 0 },
   drop: false,
   graceMs: 3_600_000,
@@ -48,7 +50,7 @@ interface Running extends AsyncDisposable {
   metric(name: string): Promise<number>;
 }
 
-function maintain(db: Database, retention?: Retention, now: () => Date = () => NOW): Running {
+function maintain(db: Database, retention?: Settings, now: () => Date = () => NOW): Running {
   const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const role = createMaintain({
@@ -57,7 +59,7 @@ function maintain(db: Database, retention?: Retention, now: () => Date = () => N
     events: createEventStore(db),
     telemetry,
     log,
-    retention,
+    retention: retention && { ...retention, readRule: async () => retention },
     now,
     intervalMs: 250,
   });

@@ -16,7 +16,6 @@ import { watermarkTask } from "./watermark.ts";
 /** The maintain role: the event store's upkeep, retention, erasures, and the dead letters' index and copies. */
 export function maintainFeature(context: WorkerContext): Role {
   const { config, telemetry, db, maintenance: store } = context;
-  const { retention: age, retentionDrop: drop } = config.maintenance;
   const { admin, topics, applyRetention } = context.eventLog;
   const [events, deadLetters] = topics;
   const log = context.log.scope("maintain");
@@ -39,9 +38,8 @@ export function maintainFeature(context: WorkerContext): Role {
     events: context.store,
     telemetry,
     log,
-    retention: age && {
-      age,
-      drop,
+    retention: {
+      readRule: context.readRetention,
       graceMs: config.maintenance.retentionGraceMs,
       logMs: () => admin.longestRetention(events),
       logStarts: async () => ({ topic: events.name, starts: await admin.logRanges(events.name) }),

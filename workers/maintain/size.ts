@@ -5,8 +5,14 @@ import { recordSize } from "#postgres/retention/sizes.ts";
 import { type WorkerContext } from "../context.ts";
 
 /** The task that measures the database, for the gauges and for the status. */
-export function sizeTask({ db, maintenance, telemetry, resources, config }: WorkerContext): Task {
-  const { retention: age, retentionDrop: drop } = config.maintenance;
+export function sizeTask({
+  db,
+  maintenance,
+  telemetry,
+  resources,
+  config,
+  readRetention,
+}: WorkerContext): Task {
   const { capacity } = config.database;
   let bytes: bigint | undefined;
   // The last size stays after a failure, which a full disk may have caused.
@@ -20,6 +26,7 @@ export function sizeTask({ db, maintenance, telemetry, resources, config }: Work
     everyMs: 0,
     async run() {
       bytes = await readDatabaseSize(db);
+      const { age, drop } = await readRetention();
       const retention = age && { age, drop, periods: (await maintenance.measurePeriods?.()) ?? [] };
       await recordSize(db, bytes, { capacity, retention });
     },

@@ -1,3 +1,6 @@
+import { isDeepStrictEqual } from "node:util";
+
+import { KEEP_FOREVER, type ReadRetention, type RetentionRule } from "#core/retention/rule.ts";
 import { type Age, subtractAge } from "#core/store/age.ts";
 import { type Task } from "#core/store/maintenance.ts";
 import { periodOfSize, periodSize, type TimeSpan } from "#core/store/periods.ts";
@@ -15,9 +18,7 @@ import { mustWait } from "./late-events.ts";
 
 /** How long events are kept. */
 export interface Retention {
-  readonly age: Age;
-  /** Free the space of expired events, instead of setting them aside. */
-  readonly drop: boolean;
+  readonly readRule: ReadRetention;
   /** How long an event stays after it was received, even if it has expired, in milliseconds. */
   readonly graceMs: number;
   /** Returns the retention of the events topic, in milliseconds or Infinity. Duplicates are kept at least that long. */
@@ -45,21 +46,15 @@ const SEGMENT_MS = 8 * DAY_MS;
 /** Under any retention below four months, every event has expired after this long without a new one. */
 const MAX_QUIET_MS = 150 * DAY_MS;
 
-/** Removes expired events at startup, and then whenever another UTC day has expired. */
-export function retentionTask(options: RetentionOptions): Task {
-  const { db, store, events, telemetry, log, retention } = options;
-  // An earlier setting may have left kept events behind.
-  if (retention === undefined)
-    return {
-      name: "releasing held events",
-      everyMs: DAY_MS,
-      run: (_, signal) => pruneKeptEvents(db, signal),
-    };
-  const { age, drop, graceMs } = retention;
-  let doneDay: number | undefined;
+/** Removes expired events at startup, and then whenever another UTC day has expired or the rule has changed. */
+export function retentionTask({ db, store, events, telemetry, log, retention }: RetentionOptions): Task {
+  /** The UTC day and the rule of the last run that left nothing to do. */
+  let done: { readonly day: number; readonly rule: RetentionRule } | undefined;
+  const isDone = (time: Date, rule: RetentionRule): boolean =>
+    isDeepStrictEqual(done, { day: dayOf(time), rule });
 
-  /** A short retention is a promise to delete, so it must hold while no events arrive. */
-  async function timeToCountFrom(clock: Date): Promise<Date> {
+  /** A retention of under four months is a promise to delete, so it must hold while no events arrive. */
+  async function timeToCountFrom(clock: Date, age: Age): Promise<Date> {
     const newest = await store.retentionTime(clock);
     const isQuiet = periodSize(age) !== "month" && clock.getTime() - newest.getTime() < MAX_QUIET_MS;
     if (!isQuiet) return newest;
@@ -70,9 +65,16 @@ export function retentionTask(options: RetentionOptions): Task {
     name: "retention",
     everyMs: CHECK_MS,
     async run(clock, signal) {
-      const time = await timeToCountFrom(clock);
-      const day = periodOfSize(time.getTime(), "day").from;
-      if (day === doneDay) return;
+      const rule = (await retention?.readRule()) ?? KEEP_FOREVER;
+      const { age, drop } = rule;
+      if (retention === undefined || age === undefined) {
+        // An earlier setting may have left kept events behind.
+        if (!isDone(clock, rule)) await pruneKeptEvents(db, signal);
+        done = { day: dayOf(clock), rule };
+        return;
+      }
+      const time = await timeToCountFrom(clock, age);
+      if (isDone(time, rule)) return;
       if (clock.getTime() - time.getTime() > 30 * DAY_MS) {
         log.warn(
           "This worker's clock is ahead of PostgreSQL's clock or of the newest event, so retention uses the earlier time",
@@ -83,17 +85,25 @@ export function retentionTask(options: RetentionOptions): Task {
       const loggedSince = Math.max(0, time.getTime() - (await retention.logMs()) - SEGMENT_MS);
       const deleted = await deleteDuplicates(db, new Date(Math.min(cutoff.getTime(), loggedSince)), signal);
       telemetry.count("weir.store.retention.duplicates", {}, deleted);
-      const times = { now: clock.getTime(), ageMs: time.getTime() - cutoff.getTime(), graceMs };
-      let isDone = true;
+      const times = {
+        now: clock.getTime(),
+        ageMs: time.getTime() - cutoff.getTime(),
+        graceMs: retention.graceMs,
+      };
+      let hasWaited = false;
       const wait = async (period: TimeSpan): Promise<boolean> => {
         const isWaiting = await mustWait(events, period, times);
-        if (isWaiting) isDone = false;
+        if (isWaiting) hasWaited = true;
         return isWaiting;
       };
       const starts = await retention.logStarts();
       await recordExpiredTime(db.pool, periodOfSize(cutoff.getTime(), periodSize(age)).from, false);
       await expireEvents({ db, store, events, cutoff, mustWait: wait, drop, log: starts, signal });
-      if (isDone) doneDay = day;
+      if (!hasWaited) done = { day: dayOf(time), rule };
     },
   };
+}
+
+function dayOf(time: Date): number {
+  return periodOfSize(time.getTime(), "day").from;
 }

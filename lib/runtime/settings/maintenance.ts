@@ -1,3 +1,5 @@
+import { type RetentionRule } from "#core/retention/rule.ts";
+
 import { duration, flag, integer, period } from "./schemas.ts";
 import { defineGroup } from "./setting.ts";
 
@@ -61,5 +63,8 @@ export const MAINTENANCE = defineGroup({
       },
     },
   ],
-  build: (values) => ({ ...values, retentionDrop: values.retentionDrop ?? false }),
+  build({ retention: age, retentionDrop: drop = false, ...rest }) {
+    const retention: RetentionRule = { age, drop };
+    return { ...rest, retention };
+  },
 });

@@ -1,3 +1,4 @@
+import { type ReadRetention } from "#core/retention/rule.ts";
 import { type Age } from "#core/store/age.ts";
 import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -24,6 +25,8 @@ import { createRollUp, type RollUpOptions } from "./roll-up.ts";
 export interface MaintenanceOptions extends RollUpOptions, Omit<HistoryOptions, "now"> {
   /** The pool on which it creates the partitions that storing waits for. Default: `db`. */
   readonly storingDb?: Database;
+  /** Decides the size of the partitions that are created in advance. */
+  readonly readRetention: ReadRetention;
 }
 
 const HOUR_MS = 3_600_000;
@@ -31,7 +34,7 @@ const DAY_MS = 86_400_000;
 
 /** Looks after the table partitions, the rollups, the row groups and the term index. */
 export function createStoreMaintenance(options: MaintenanceOptions): StoreMaintenance<Tx> {
-  const { db, storingDb = db, telemetry, retention } = options;
+  const { db, storingDb = db, telemetry, readRetention } = options;
   const log = options.log.scope("maintain");
   const history = createHistoryPartitions({
     ...options,
@@ -63,7 +66,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
 
   async function endEarly(time: Date): Promise<void> {
     const isMoving = (await readMove(db.pool)) !== undefined;
-    await endPartitionEarly(db, time, log, isMoving ? undefined : retention);
+    await endPartitionEarly(db, time, log, isMoving ? undefined : (await readRetention()).age);
   }
 
   return {
@@ -92,7 +95,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
       {
         name: "creating partitions",
         everyMs: DAY_MS,
-        run: (time) => setUpStore(db, time, log, retention),
+        run: async (time) => setUpStore(db, time, log, (await readRetention()).age),
         deadline: async (time) => (await endOfPartitions(db, time)) - DAY_MS,
       },
       { name: "ending a partition early", everyMs: HOUR_MS, run: endEarly },

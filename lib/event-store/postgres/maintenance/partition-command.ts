@@ -36,7 +36,7 @@ async function partition(months: readonly string[]): Promise<void> {
     );
   }
   for (const month of months) {
-    const outcome = await ensureMonthlyPartition(db, month, config.maintenance.retention);
+    const outcome = await ensureMonthlyPartition(db, month, config.maintenance.retention.age);
     process.stdout.write(`${month} ${OUTCOMES[outcome]}\n`);
     if (outcome === "made")
       process.stderr.write(

@@ -1,0 +1,18 @@
+import { type Age } from "../store/age.ts";
+
+/** How long events are kept. It is plain data, which is stored as JSON. */
+export interface RetentionRule {
+  /** The retention period. Without one, events are kept forever. */
+  readonly age?: Age | undefined;
+  /** Frees the space of the events that are older than `age`, instead of setting them aside. */
+  readonly drop: boolean;
+}
+
+/**
+ * Returns the rule in force: what both the confirmed rule and this process's own settings allow. It can change between
+ * two calls, so a task calls this each time it runs.
+ */
+export type ReadRetention = () => Promise<RetentionRule>;
+
+/** The rule that removes nothing. */
+export const KEEP_FOREVER: RetentionRule = { drop: false };
