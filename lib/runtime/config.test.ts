@@ -178,6 +178,42 @@ describe("loadConfig", () => {
     }
   });
 
+  describe("the short retention", () => {
+    const SHORT = { WEIR_RETENTION_SHORT: "7d", WEIR_RETENTION_SHORT_SOURCES: "/devices/*, /api" };
+
+    it.each([{}, { WEIR_RETENTION: "4mo", WEIR_RETENTION_DROP: "true" }])("is read beside %o", (long) => {
+      const { short } = loadConfig(["maintenance"], { ...SHORT, ...long }).maintenance.retention;
+      expect(short).toEqual({ days: 7, sources: ["/api", "/devices/*"] });
+    });
+
+    it("may have 40 day tables", () => {
+      const env = { ...SHORT, WEIR_RETENTION_SHORT: "17d" };
+      expect(loadConfig(["maintenance"], env).maintenance.retention.short?.days).toBe(17);
+    });
+
+    it.each([
+      [{ WEIR_RETENTION_SHORT: "" }, "WEIR_RETENTION_SHORT is not set"],
+      [{ WEIR_RETENTION_SHORT_SOURCES: "" }, "WEIR_RETENTION_SHORT_SOURCES is not set"],
+      [{ WEIR_RETENTION_SHORT_SOURCES: "," }, "must name at least one source"],
+      [{ WEIR_RETENTION_SHORT: "1mo" }, "must be whole days"],
+      [{ WEIR_RETENTION_SHORT: "0d" }, "must be whole days"],
+      [{ WEIR_RETENTION_SHORT: "18d" }, "would need 42 day tables"],
+      [{ WEIR_RETENTION_SHORT_SOURCES: "*" }, "For all sources, use WEIR_RETENTION"],
+      [{ WEIR_RETENTION_SHORT_SOURCES: "/a,/*/b" }, "(item 2) must be an exact source"],
+      [{ WEIR_RETENTION_SHORT_SOURCES: "/a/b,/a/*" }, "has /a/* and /a/b, which overlap"],
+      [{ WEIR_RETENTION_SHORT_SOURCES: "/a,/a*" }, "which overlap"],
+      [{ WEIR_RETENTION_SHORT_SOURCES: "/a,/a" }, "which overlap"],
+      [{ WEIR_RETENTION: "123d", WEIR_RETENTION_DROP: "true" }, "must be at least 4mo or 124d"],
+      [{ WEIR_RETENTION_DROP: "false" }, "WEIR_RETENTION_DROP is false"],
+      [{ WEIR_OPENSEARCH_URL: "http://localhost:9200" }, "needs the events in PostgreSQL"],
+    ])("stops the start with %o", (change, message) => {
+      const problems = problemsOf(["maintenance", "opensearch"], { ...SHORT, ...change });
+      expect(problems.map(({ name, problem }) => `${name} ${problem}`)).toEqual([
+        expect.stringContaining(message),
+      ]);
+    });
+  });
+
   it("treats an empty variable as unset", () => {
     expect(loadConfig(["http"], { WEIR_PORT: "", WEIR_METRICS_PORT: " " }).http).toMatchObject({
       port: 8080,

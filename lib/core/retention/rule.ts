@@ -6,7 +6,19 @@ export interface RetentionRule {
   readonly age?: Age | undefined;
   /** Frees the space of the events that are older than `age`, instead of setting them aside. */
   readonly drop: boolean;
+  /** Keeps the events of some sources for less time. Their space is always freed. */
+  readonly short?: ShortRetention | undefined;
 }
+
+/** A retention of days, for chosen sources. */
+export interface ShortRetention {
+  readonly days: number;
+  /** Patterns as in `sources.ts`. There is at least one, they are sorted, and no two overlap. */
+  readonly sources: readonly string[];
+}
+
+/** How many days after today have their tables, for each source pattern of the short retention. */
+export const SHORT_DAYS_AHEAD = 2;
 
 /**
  * Returns the rule in force: what both the confirmed rule and this process's own settings allow. It can change between

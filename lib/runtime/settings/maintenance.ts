@@ -2,6 +2,7 @@ import { type RetentionRule } from "#core/retention/rule.ts";
 
 import { duration, flag, integer, period } from "./schemas.ts";
 import { defineGroup } from "./setting.ts";
+import { checkShortRetention, shortDays, shortSources } from "./short-retention.ts";
 
 /** The optional work of the maintain role. */
 export const MAINTENANCE = defineGroup({
@@ -20,6 +21,20 @@ export const MAINTENANCE = defineGroup({
       unit: "true or false",
       description:
         "Whether to permanently drop the table partitions that WEIR_RETENTION detaches. If false, they are left for you to archive: they free no space, and erasure skips them.",
+    },
+    retentionShort: {
+      name: "WEIR_RETENTION_SHORT",
+      schema: shortDays,
+      unit: "days",
+      description:
+        "How long the events of WEIR_RETENTION_SHORT_SOURCES are kept, such as 7d. Weir then deletes them for good, a day at a time. WEIR_RETENTION must be unset or at least 4mo, and the events must be stored in PostgreSQL.",
+    },
+    retentionShortSources: {
+      name: "WEIR_RETENTION_SHORT_SOURCES",
+      schema: shortSources,
+      unit: "list",
+      description:
+        "The sources that get WEIR_RETENTION_SHORT: exact names, or prefixes that end in *, such as /api,/devices/*. Each needs a table for every day that is kept and three more, and there may be 40 such tables in all.",
     },
     retentionGraceMs: {
       name: "WEIR_RETENTION_GRACE",
@@ -62,9 +77,20 @@ export const MAINTENANCE = defineGroup({
           );
       },
     },
+    {
+      keys: ["retention", "retentionDrop", "retentionShort", "retentionShortSources"],
+      check: checkShortRetention,
+    },
   ],
-  build({ retention: age, retentionDrop: drop = false, ...rest }) {
-    const retention: RetentionRule = { age, drop };
+  build({
+    retention: age,
+    retentionDrop: drop = false,
+    retentionShort: days,
+    retentionShortSources: sources,
+    ...rest
+  }) {
+    const short = days === undefined || sources === undefined ? undefined : { days, sources };
+    const retention: RetentionRule = { age, drop, short };
     return { ...rest, retention };
   },
 });

@@ -1,0 +1,42 @@
+// The short retention chooses its events by source. A pattern is an exact source, or a prefix and `*`. Either is one
+// range of sources in the order of code points, which is the order of PostgreSQL's collation C:
+//
+//   /api         from "/api" to before "/api\u0001", because no source has a NUL
+//   /devices/*   from "/devices/" to before "/devices0", because "0" follows "/"
+
+/** A half-open range of sources, in the collation C. */
+export interface SourceRange {
+  readonly from: string;
+  readonly before: string;
+}
+
+/** The last character of a prefix is raised by one, which is simple only for ASCII. */
+const PATTERN = /^[^*\p{Cc}\p{Cs}]+$|^[^*\p{Cc}\p{Cs}]*[ -)+-~]\*$/u;
+
+/** Whether the text is an exact source, or a prefix that ends in an ASCII character and then `*`. */
+export function isSourcePattern(text: string): boolean {
+  return PATTERN.test(text);
+}
+
+/** The range of the sources that a pattern matches. */
+export function rangeOf(pattern: string): SourceRange {
+  if (!pattern.endsWith("*")) return { from: pattern, before: `${pattern}\u0001` };
+  const prefix = pattern.slice(0, -1);
+  const next = String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
+  return { from: prefix, before: prefix.slice(0, -1) + next };
+}
+
+/** The pattern for which {@link rangeOf} gave a range. */
+export function patternOf({ from, before }: SourceRange): string {
+  return before === `${from}\u0001` ? from : `${from}*`;
+}
+
+/** Whether a pattern matches a source, which is whether the source is in the pattern's range. */
+export function matchesSource(pattern: string, source: string): boolean {
+  return pattern.endsWith("*") ? source.startsWith(pattern.slice(0, -1)) : source === pattern;
+}
+
+/** Whether `outer` matches every source that `inner` matches. Two patterns overlap only if one covers the other. */
+export function covers(outer: string, inner: string): boolean {
+  return matchesSource(outer, inner);
+}
