@@ -34,14 +34,27 @@ export interface StoreMaintenance<Tx> {
    * @throws if it could not be removed. Call it again later.
    */
   remove(period: TimeSpan, removal: Removal<Tx>, signal: AbortSignal): Promise<void>;
-  /** Measures the periods that have events, oldest first. Absent if they take no space in the database. */
+  /** Measures the periods that have events, oldest first, without their short parts. Absent if they take no space in the database. */
   readonly measurePeriods?: () => Promise<readonly SizedPeriod[]>;
+  /** Absent if the store has no short retention. */
+  readonly short?: ShortMaintenance;
   /** Run by the maintain role, before its own tasks. */
   readonly tasks: readonly Task[];
   /** Run by the maintain role, beside the tasks. */
   readonly upkeep: Job;
   /** Run by the index role. */
   readonly indexing: Job;
+}
+
+/** The work of the short retention. */
+export interface ShortMaintenance {
+  /** Measures the days of the short parts that have events, oldest first, whether or not a rule still covers them. */
+  measureDays(): Promise<readonly SizedShortDay[]>;
+}
+
+/** One day of the sources that match a pattern, with its disk space. */
+export interface SizedShortDay extends SizedPeriod {
+  readonly pattern: string;
 }
 
 /** How to remove a period. */

@@ -17,6 +17,7 @@ import {
 } from "../partitions/partitions.ts";
 import { deleteTimelessKeys, removePartition, safeRetentionTime } from "../partitions/retention.ts";
 import { measurePartitions } from "../partitions/usage.ts";
+import { measureShortDays } from "../short/catalog.ts";
 import { createHistoryPartitions, type HistoryOptions } from "./history.ts";
 import { createIndexTerms } from "./merge-terms.ts";
 import { createRollUp, type RollUpOptions } from "./roll-up.ts";
@@ -83,6 +84,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
     },
     listOffsets,
     measurePeriods: () => measurePartitions(db),
+    short: { measureDays: () => measureShortDays(db) },
     async remove(period, removal, signal) {
       const removed = await removePartition(db, period, removal);
       if (removed === undefined) return;

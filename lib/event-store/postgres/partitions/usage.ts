@@ -4,14 +4,14 @@ import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 
-import { DETACHED_USAGE, PARTITIONS } from "./catalog.ts";
+import { DETACHED_USAGE, leavesOf, PARTITIONS } from "./catalog.ts";
 
 // Counting rows would read them all, so their number comes from the statistics. An empty partition's indexes take space
 // too, which is no event's.
 const USAGE = `
 with sized as (
   select pg_total_relation_size(oid) as bytes, greatest(reltuples, pg_stat_get_live_tuples(oid)) as rows
-  from pg_inherits join pg_class on oid = inhrelid where inhparent = 'events.event'::regclass
+  from ${leavesOf("'events.event'::regclass")}
 )
 select (sum(bytes) + pg_total_relation_size('events.row_group') + pg_total_relation_size('events.timeless_key'))::float8 as bytes,
   coalesce(sum(bytes) filter (where rows > 0) / nullif(sum(rows), 0), 0)::float8 as bytes_per_event,
@@ -33,9 +33,9 @@ export async function readUsage(db: Database, signal?: AbortSignal): Promise<Sto
 
 /** Implements `StoreMaintenance.measurePeriods`. */
 export function measurePartitions(db: Database): Promise<readonly SizedPeriod[]> {
-  // OFFSET keeps the planner from measuring, and so locking, every relation in the catalog.
   const text = `select date_part('epoch', starts) * 1000 as from, date_part('epoch', ends) * 1000 as before,
-      coalesce(pg_total_relation_size(oid), 0)::float8 as bytes
-    from (select * from ${PARTITIONS} offset 0) as attached where pg_relation_size(oid) > 0 order by starts`;
+      coalesce(sum(pg_total_relation_size(leaf.oid)), 0)::float8 as bytes
+    from ${PARTITIONS}, lateral ${leavesOf("partitions.oid")}
+    where leaf.name !~ '^event_short_' and pg_relation_size(leaf.oid) > 0 group by starts, ends order by starts`;
   return read<SizedPeriod>(db, { text });
 }

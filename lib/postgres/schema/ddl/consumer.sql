@@ -396,6 +396,31 @@ CREATE TABLE consumer.retention (
 );
 COMMENT ON TABLE consumer.retention IS 'Dead letters, replays and skips from before the cutoff may have been deleted.';
 
+CREATE TABLE consumer.short_part (
+    id integer NOT NULL,
+    starts timestamp with time zone NOT NULL,
+    ends timestamp with time zone NOT NULL,
+    expired_before timestamp with time zone,
+    removed_before timestamp with time zone,
+    pattern text NOT NULL COLLATE pg_catalog."C",
+    removed_types text[] DEFAULT '{}'::text[] COLLATE pg_catalog."C"
+);
+COMMENT ON TABLE consumer.short_part IS 'The parts of table partitions whose events have the short retention. Each has the events of some sources, in the table events.event_short_ID. A row outlives its table, to say what has expired.';
+COMMENT ON COLUMN consumer.short_part.starts IS 'With ends: the range of occurred_at.';
+COMMENT ON COLUMN consumer.short_part.expired_before IS 'The end of the latest time that has expired, whether or not it had events.';
+COMMENT ON COLUMN consumer.short_part.removed_before IS 'The end of the latest expired time that had events.';
+COMMENT ON COLUMN consumer.short_part.pattern IS 'Its sources: one source, or a prefix and an asterisk.';
+COMMENT ON COLUMN consumer.short_part.removed_types IS 'The types of the removed events. Null if they are too many to list.';
+
+ALTER TABLE consumer.short_part ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
+    SEQUENCE NAME consumer.short_part_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+
 CREATE TABLE consumer.skip (
     from_offset bigint NOT NULL,
     to_offset bigint NOT NULL,
@@ -460,6 +485,9 @@ ALTER TABLE ONLY consumer.restart
 ALTER TABLE ONLY consumer.retention
     ADD CONSTRAINT retention_pkey PRIMARY KEY (topic);
 
+ALTER TABLE ONLY consumer.short_part
+    ADD CONSTRAINT short_part_pkey PRIMARY KEY (id);
+
 ALTER TABLE ONLY consumer.skip
     ADD CONSTRAINT skip_pkey PRIMARY KEY (group_id, topic, partition, from_offset);
 
@@ -509,6 +537,7 @@ CREATE UNIQUE INDEX restart_open_idx ON consumer.restart USING btree (group_id) 
 COMMENT ON INDEX consumer.restart_open_idx IS 'Finds the unfinished restarts, and allows only one for each consumer group.';
 COMMENT ON INDEX consumer.restart_pkey IS 'Finds a restart by id.';
 COMMENT ON INDEX consumer.retention_pkey IS 'Finds the cutoff of a topic.';
+COMMENT ON INDEX consumer.short_part_pkey IS 'Finds a part, to record what has expired.';
 COMMENT ON INDEX consumer.skip_pkey IS 'Finds the skips that overlap a range of offsets.';
 
 CREATE INDEX skip_unread_idx ON consumer.skip USING btree (group_id) WHERE (kind <> 'NO_RECORD'::text);

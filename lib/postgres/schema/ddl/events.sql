@@ -412,7 +412,8 @@ CREATE TABLE events.row_group (
     term_events bytea,
     payload_names text[] COLLATE pg_catalog."C",
     payload_ends integer[],
-    payload_columns bytea
+    payload_columns bytea,
+    short_part integer
 );
 ALTER TABLE ONLY events.row_group ALTER COLUMN times SET STORAGE EXTERNAL;
 ALTER TABLE ONLY events.row_group ALTER COLUMN severities SET STORAGE EXTERNAL;
@@ -434,6 +435,12 @@ COMMENT ON COLUMN events.row_group.term_events IS 'For each term, the indexes of
 COMMENT ON COLUMN events.row_group.payload_names IS 'The name of each column in payload_columns: a payload path, or something else that aggregations need.';
 COMMENT ON COLUMN events.row_group.payload_ends IS 'Where each column ends in payload_columns. Null if an earlier version built the group, which a worker then replaces.';
 COMMENT ON COLUMN events.row_group.payload_columns IS 'The values in the events'' payloads, path by path. It is not compressed, so that one column can be read alone.';
+COMMENT ON COLUMN events.row_group.short_part IS 'The short part that has all of its events, so that the group can expire with them. Null if none of them is in a short part.';
+
+CREATE TABLE events.short_cleanup (
+    day timestamp with time zone NOT NULL
+);
+COMMENT ON TABLE events.short_cleanup IS 'The days from which the short retention has removed events, and whose keys and small row groups a worker has yet to clean up.';
 
 CREATE TABLE events.timeless_key (
     event_hash uuid NOT NULL,
@@ -490,6 +497,9 @@ ALTER TABLE ONLY events.rollup
 
 ALTER TABLE ONLY events.row_group
     ADD CONSTRAINT row_group_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY events.short_cleanup
+    ADD CONSTRAINT short_cleanup_pkey PRIMARY KEY (day);
 
 ALTER TABLE ONLY events.timeless_key
     ADD CONSTRAINT timeless_key_pkey PRIMARY KEY (event_hash);
@@ -562,6 +572,7 @@ COMMENT ON INDEX events.row_group_pkey IS 'Loads row groups by id.';
 
 CREATE INDEX row_group_unfinished_idx ON events.row_group USING btree (day) WHERE (payload_ends IS NULL);
 COMMENT ON INDEX events.row_group_unfinished_idx IS 'Finds the newest row groups without payload columns, to rebuild them.';
+COMMENT ON INDEX events.short_cleanup_pkey IS 'Lists a day only once.';
 COMMENT ON INDEX events.timeless_key_pkey IS 'Finds the stored event that has an idempotency key, or that has a source and id and no time.';
 
 CREATE INDEX timeless_key_time_idx ON events.timeless_key USING btree (occurred_at);
