@@ -13,6 +13,7 @@ import { workerPools } from "#postgres/db/budget/pools.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { type LocalPulls } from "#postgres/deliveries/fan-out.ts";
+import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
 /** The groups of settings that a worker reads. */
@@ -97,8 +98,9 @@ async function openStore(
   db: Database,
   storingDb: Database,
 ): Promise<Pick<WorkerContext, "store" | "storing" | "maintenance" | "readRetention" | "clusterHealth">> {
+  // Storing must not wait for the rule in force. It uses the period only to size a partition or an index that is missing.
   const retention = config.maintenance.retention.age;
-  const readRetention: ReadRetention = async () => config.maintenance.retention;
+  const readRetention: ReadRetention = () => readRuleInForce(db, config.maintenance.retention);
   const { storeOn, createMaintenance, clusterHealth } = resources.use(
     await openStoreProvider(config.opensearch.cluster),
   );

@@ -65,6 +65,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
         .option("--accept-loss", "with OpenSearch, create lost indices again without their events")
         .exitCodes({ 0: "the database and topics are ready", 1: "invalid settings, or a failure" }),
     ),
+    ["retention", "Confirm a shorter retention", () => Promise.resolve({ define: defineRetention })],
     scriptCommand("doctor", "Check the settings, Kafka and PostgreSQL", "server/doctor/main.ts", (command) =>
       command
         .description(
@@ -184,6 +185,27 @@ function defineServe(serve: WeirCommand): void {
         ...(port !== undefined && { WEIR_PORT: port }),
       });
     });
+}
+
+function defineRetention(retention: WeirCommand): void {
+  const exitCodes = {
+    0: "confirmed, or no consent is needed",
+    1: "not confirmed, invalid settings, or a failure",
+  };
+  retention.description(`Consent to a change of the retention settings. ${SETTINGS}`).exitCodes(exitCodes);
+  const confirm = retention.command("confirm");
+  confirm
+    .description(
+      "Show what the retention settings would remove, and let the workers apply them. Run it with the workers' settings, before " +
+        "or after you restart the workers. It needs the database, but no server. See docs/operating/retention.md.",
+    )
+    .option("--yes", "confirm without asking")
+    .option(
+      "--only <settings>",
+      'for a script: refuse to confirm any other settings than these, such as "WEIR_RETENTION=30d WEIR_RETENTION_DROP=true"',
+    )
+    .exitCodes(exitCodes)
+    .handler(() => execScript("retention", "workers/retention/main.ts", argumentsOf(confirm)));
 }
 
 const MOVE_EXIT_CODES = {

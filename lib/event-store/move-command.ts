@@ -1,6 +1,7 @@
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { rejectCopy } from "#postgres/restores/copies.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
+import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { createLogger } from "#runtime/log.ts";
@@ -145,7 +146,7 @@ export async function runStoreCommand(
     await work({
       db,
       cluster,
-      retention: config.maintenance.retention.age,
+      retention: (await readRuleInForce(db, config.maintenance.retention)).age,
       signal: lock.lost,
       say,
       deadLetter,

@@ -1,5 +1,7 @@
 import { type Age } from "#core/store/age.ts";
 import { isLockTimeout } from "#postgres/db/errors.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { applyMigrations, type MigrationOptions, openMigrationPool } from "#postgres/schema/migrate.ts";
 import { OperatorError } from "#runtime/service.ts";
 import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
@@ -28,7 +30,7 @@ export function migrate(options: MigrateOptions): Promise<readonly string[]> {
     async setUp() {
       await using db = openMigrationPool(options);
       if (await areEventsHidden(db)) return;
-      await setUpStore(db, now, logger, retention).catch((error: unknown) => {
+      await setUpStore(db, now, logger, await readAgeInForce(db, retention)).catch((error: unknown) => {
         // Weir must be able to start during a backup.
         if (!isLockTimeout(error)) throw error;
         logger.warn(
@@ -59,5 +61,13 @@ export async function prepareStore(
     return;
   }
   await using cluster = await openCluster(opensearch);
-  await setUpOpenSearch(cluster, db, database.logger, options);
+  await setUpOpenSearch(cluster, db, database.logger, {
+    ...options,
+    retention: await readAgeInForce(db, options.retention),
+  });
+}
+
+/** A period that waits for consent must not change how the store divides time. */
+async function readAgeInForce(db: Database, age: Age | undefined): Promise<Age | undefined> {
+  return age && (await readRuleInForce(db, { age, drop: false })).age;
 }

@@ -3,6 +3,7 @@ import { expiryTime, forecastFullDay, type Outlook, type RetentionPlan } from "#
 import { type Database } from "#postgres/db/pool.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { readSizeTrend } from "#postgres/retention/sizes.ts";
+import { weirCommand } from "#runtime/installation.ts";
 
 import { type StatusFinding } from "../status/finding.ts";
 
@@ -36,7 +37,7 @@ function warnOfSize(outlook: Outlook): StatusFinding[] {
     fullDay === undefined
       ? ""
       : ` At ${formatBytes(bytesPerDay)} a day, it will be full around ${dateOf(fullDay)}.`;
-  const remedy = `Enlarge the disk and raise WEIR_DATABASE_CAPACITY, or ${remedyFor(retention)} for the workers to delete old events.`;
+  const remedy = `Enlarge the disk and raise WEIR_DATABASE_CAPACITY, or ${remedyFor(retention)} for the workers to delete old events, and confirm that with \`${weirCommand("retention confirm")}\`.`;
   const message = `The database takes ${formatBytes(bytes)} of ${formatBytes(capacity)} (${percent}%).${forecast}`;
   return [
     {

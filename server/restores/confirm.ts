@@ -1,14 +1,9 @@
-import { createInterface } from "node:readline";
-
 import { type Database } from "#postgres/db/pool.ts";
 import { findRunningProcesses, listProcesses } from "#postgres/db/version-gate.ts";
 import { findPlace, isCopy, readOriginal } from "#postgres/restores/copies.ts";
 import { findHold } from "#postgres/restores/hold.ts";
 import { describeDatabase } from "#postgres/schema/chosen-database.ts";
-import { OperatorError } from "#runtime/service.ts";
-
-/** A script can run in a terminal too, and must not wait there for ever. */
-const ANSWER_WAIT_MS = 30_000;
+import { requireYes } from "#runtime/ask.ts";
 
 /** How `weir restore` was called. */
 export interface RestoreRequest {
@@ -43,7 +38,7 @@ export async function confirmRestore(
       `The database ${await describeDatabase(db.pool, url)} is in use by ${listProcesses(processes)}.\n` +
         "This command is for a database that was restored from a backup. It stops webhooks, pulls and tenants' access until the hold ends, and can expire tail cursors.\n",
     );
-    if (!yes) await requireYes();
+    if (!yes) await requireYes("Put it on hold?");
   }
   const original = await readOriginal(db.pool);
   if (!original.shares && !hasOutboxes)
@@ -52,25 +47,4 @@ export async function confirmRestore(
   // A process that is about to refuse a copy is connected too.
   const isServing = processes.length > 0 && !(await isCopy(db.pool));
   return { isOriginal: takeOver || isServing || place === original.place, place };
-}
-
-async function requireYes(): Promise<void> {
-  const canAsk = process.stdin.isTTY && process.stderr.isTTY;
-  if (canAsk) process.stderr.write("Put it on hold? Type yes or no: ");
-  const answer = canAsk ? await readAnswer() : undefined;
-  if (answer === undefined)
-    throw new OperatorError(
-      `${canAsk ? "\nThere was no answer. " : ""}Nothing was changed. To go ahead, add --yes.`,
-    );
-  if (!/^y(es)?$/i.test(answer.trim())) throw new OperatorError("Nothing was changed.");
-}
-
-/** Returns undefined if the input ends, or if nobody answers in time. */
-async function readAnswer(): Promise<string | undefined> {
-  // Raw mode would suspend a command that runs in the background, as it does under `timeout`.
-  using lines = createInterface({ input: process.stdin, terminal: false });
-  const { promise, resolve } = Promise.withResolvers<string | undefined>();
-  using _timer = setTimeout(resolve, ANSWER_WAIT_MS, undefined);
-  lines.once("line", resolve).once("close", () => resolve(undefined));
-  return await promise;
 }

@@ -52,7 +52,7 @@ async function run(): Promise<string> {
   const outboxes = {
     databases: config.outbox.outboxes.map((each) => stack.use(openOutboxDatabase({ ...pool, ...each }))),
     outboxRetentionMs: config.outbox.retentionMs,
-    eventRetention: config.maintenance.retention.age,
+    eventRetention: config.maintenance.retention,
   };
   const request = {
     url: config.database.url,

@@ -1,5 +1,5 @@
 import { formatOutboxName } from "#core/outbox/name.ts";
-import { type Age } from "#core/store/age.ts";
+import { type RetentionRule } from "#core/retention/rule.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { itemsOf, keysOf } from "#postgres/erasures/list.ts";
 import { type OutboxDatabase, OutboxError } from "#postgres/outbox/database.ts";
@@ -7,6 +7,7 @@ import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
 import { readOutboxStatus } from "#postgres/outbox/status.ts";
 import { findHashedKeys } from "#postgres/persist/idempotency-keys.ts";
 import { type Hold } from "#postgres/restores/hold.ts";
+import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { expiryCutoff, resendEntries } from "../outbox/resend.ts";
@@ -16,7 +17,8 @@ import { formatTime } from "./describe.ts";
 export interface RestoreOutboxes {
   readonly databases: readonly OutboxDatabase[];
   readonly outboxRetentionMs: number;
-  readonly eventRetention: Age | undefined;
+  /** This process's settings, which count only as far as they are confirmed. */
+  readonly eventRetention: RetentionRule;
 }
 
 const ERASED_BATCH = 5_000;
@@ -60,7 +62,7 @@ async function resendOne(
     outbox,
     since: hold.resendSince!,
     outboxRetentionMs,
-    expiredBefore: expiryCutoff(eventRetention),
+    expiredBefore: expiryCutoff((await readRuleInForce(db, eventRetention)).age),
     isRelayed: false,
     dryRun: false,
   });

@@ -3,6 +3,7 @@ import { type Fault, listFaults } from "#postgres/consumers/worker-faults.ts";
 import { isMaintainMissing } from "#postgres/db/maintainers.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
+import { weirCommand } from "#runtime/installation.ts";
 import { listProcessFaults, type ProcessFault } from "#runtime/process-faults.ts";
 
 import { type StatusFinding } from "./finding.ts";
@@ -79,7 +80,29 @@ export async function checkFaults(database: Database, signal: AbortSignal): Prom
     title: "Maintenance waits for another transaction",
     message: `A transaction such as a backup is using the tables. Weir tries again every minute, and there is still time. Postponed: ${[...new Set(tasks.map(({ message }) => message))].join(", ")}.`,
   }));
-  return [...describeProcessFaults(all), ...problems, ...notes];
+  return [...describeProcessFaults(all), ...describeUnconfirmed(all), ...problems, ...notes];
+}
+
+function describeUnconfirmed(reported: readonly Fault[]): StatusFinding[] {
+  const faults = reported.filter(({ code }) => code === "RETENTION_UNCONFIRMED");
+  if (faults.length === 0) return [];
+  return [
+    {
+      code: "RETENTION_UNCONFIRMED",
+      status: "problem",
+      resource: "",
+      check: "retention",
+      title: "A change of the retention needs your consent",
+      message: [...new Set(faults.map(({ message }) => message))].join(" "),
+      remedy: "If that is a mistake, correct the settings and restart the worker.",
+      actions: [
+        {
+          purpose: "To see what would be removed and confirm it, with the worker's settings",
+          command: weirCommand("retention confirm"),
+        },
+      ],
+    },
+  ];
 }
 
 type Wording = Pick<StatusFinding, "status" | "title" | "remedy">;

@@ -19,6 +19,7 @@ import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
 import { untilConsuming } from "../support/sdk/running-consumer.ts";
 import { doctor, problem } from "../support/cli/faults.ts";
 import { readStatus, runCli } from "../support/cli/status.ts";
+import { startConfirmedWorker } from "../support/retention.ts";
 
 // The tests set times back in the database instead of waiting for a minute.
 
@@ -321,7 +322,7 @@ test(
     await db.query(`
     create table events.event_2020_01 partition of events.event for values from ('2020-01-01Z') to ('2020-02-01Z');
     create view public.january as table events.event_2020_01`);
-    const worker = await fixture.weir.startWorker({
+    const worker = await startConfirmedWorker(fixture.weir, {
       WEIR_WORKER_ROLES: "maintain",
       WEIR_RETENTION: "13mo",
       WEIR_RETENTION_DROP: "false",

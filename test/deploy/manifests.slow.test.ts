@@ -143,6 +143,25 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
     }
   });
 
+  test("confirms a retention after the migration, only if the values name its settings", async () => {
+    expect(Object.keys(await render())).not.toContain("Job/weir-confirm");
+    const confirmRetention = "WEIR_RETENTION=30d WEIR_RETENTION_DROP=true";
+    const manifests = await render({ migrate: { confirmRetention } });
+    const job = manifests["Job/weir-confirm"];
+    expect(job.metadata.annotations).toEqual({
+      ...manifests["Job/weir-migrate"].metadata.annotations,
+      "helm.sh/hook-weight": "1",
+    });
+    expect(job.spec.template.spec.containers[0].args).toEqual([
+      "retention",
+      "confirm",
+      "--yes",
+      "--only",
+      confirmRetention,
+    ]);
+    expect(environmentOf(job)).toEqual(environmentOf(manifests["Job/weir-migrate"]));
+  });
+
   test("points the service, the budgets and the monitor at the right pods", async () => {
     const manifests = await render({ podMonitor: { enabled: true, labels: { release: "monitoring" } } });
     const labels = (component: string) =>

@@ -383,6 +383,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...runBy("test/restores/copies.slow.test.ts", "--nothing-lost"),
   ],
   "docs/operating/retention.md": [
+    ...runBy("test/workers/consent.test.ts", "weir retention confirm"),
     {
       has: "pg_class",
       before: `psql "$DATABASE_URL" -c 'create table events.event_2020_01 (like events.event_default)'`,

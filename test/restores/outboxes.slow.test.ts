@@ -6,6 +6,7 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "v
 
 import { type ErasedItem } from "#core/erasures/erasure.ts";
 import { formatEventName } from "#core/event-name.ts";
+import { KEEP_FOREVER } from "#core/retention/rule.ts";
 import { ResendOutboxEntriesRequestSchema } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -69,7 +70,7 @@ const cli = async (...args: string[]) =>
   runInProcess([...args, "--url", weir.baseUrl, "--token", await weir.token()]);
 const resend = (since: string, flag = "--yes") => cli("outbox", "resend", "shop", "--since", since, flag);
 const restore = (erased: readonly ErasedItem[] = [], databases = [outbox]) =>
-  holdRestored(db, erased, { databases, outboxRetentionMs: 7 * DAY_MS, eventRetention: undefined });
+  holdRestored(db, erased, { databases, outboxRetentionMs: 7 * DAY_MS, eventRetention: KEEP_FOREVER });
 let worker: Promise<unknown> | undefined;
 const startWorkerOnce = () => (worker ??= weir.startWorker());
 const rowsOf = async (table: string) =>

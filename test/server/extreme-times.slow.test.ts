@@ -15,6 +15,7 @@ import { EXTREME_TIMES } from "../support/event-store/filter-values.ts";
 import { silentLogger } from "../support/logger.ts";
 import { openLogOf } from "../support/event-log.ts";
 import { sketchEvent } from "../support/postgres/fixture.ts";
+import { startConfirmedWorker } from "../support/retention.ts";
 import { type Clients, createClients } from "../support/server/clients.ts";
 
 // Ingest rejects these times, but other producers can write them to Kafka.
@@ -91,7 +92,7 @@ test("webhooks, deliveries, a tail and the CLI keep their times", async () => {
 
 test("retention removes those of the past, whatever the worker's time zone", async () => {
   await webhook.publish({ id: "now", time: new Date().toISOString() });
-  await fixture.weir.startWorker({
+  await startConfirmedWorker(fixture.weir, {
     WEIR_WORKER_ROLES: "maintain",
     WEIR_RETENTION: "30d",
     WEIR_RETENTION_GRACE: "0s",

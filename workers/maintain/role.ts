@@ -2,14 +2,18 @@ import { publicTextOf } from "#core/public-text.ts";
 import { type Task } from "#core/store/maintenance.ts";
 import { dependentObjectsOf, isLockTimeout } from "#postgres/db/errors.ts";
 import { findHold } from "#postgres/restores/hold.ts";
+import { RETENTION_CHANNEL } from "#postgres/retention/confirmed-rule.ts";
 import { BULK_STEP_MS, type PeriodicTask, repeat } from "#runtime/periodic.ts";
 
 import { type Reconcile } from "../dead-letters/reconcile.ts";
 import { type Role } from "../role.ts";
 import { type RetentionOptions, retentionTask } from "../retention/task.ts";
+import { type Consent } from "./consent.ts";
 
 /** Options for {@link createMaintain}. */
 export interface MaintainOptions extends RetentionOptions {
+  /** Checked at the start of each round. */
+  readonly consent?: Consent;
   /** Reconciles part of the dead-letter index in each round. */
   readonly reconcile?: Reconcile;
   /** Tasks that delete old rows. Like the retention of events, they wait during the hold after a restore. */
@@ -34,17 +38,26 @@ const MAX_POSTPONED_MS = 12 * 60 * MINUTE_MS;
  * advisory locks.
  */
 export function createMaintain(options: MaintainOptions): Role {
-  const { db, store, reconcile, log, now = () => new Date(), intervalMs = MINUTE_MS } = options;
+  const { db, store, consent, reconcile, log, now = () => new Date(), intervalMs = MINUTE_MS } = options;
   let lastError: string | undefined = "the first round of maintenance has not finished yet";
   const retention = [retentionTask(options), ...(options.rowRetention ?? [])];
+  const doneAt = new Map<Task, number>();
+  const checkConsent: Task = {
+    name: "checking the retention rule",
+    everyMs: 0,
+    async run(_time, signal) {
+      // Retention and the tasks that create partitions depend on the rule.
+      if (await consent?.check(signal)) doneAt.clear();
+    },
+  };
   // Reconciliation comes last, because it can block on an unavailable log.
   const tasks: readonly Task[] = [
+    checkConsent,
     ...store.tasks,
     ...retention,
     ...(options.tasks ?? []),
     ...(reconcile === undefined ? [] : [{ name: "reconciling dead letters", everyMs: 0, run: reconcile }]),
   ];
-  const doneAt = new Map<Task, number>();
   /** A first failure may pass by itself, so it has no message here yet. */
   const failing = new Map<Task, string | undefined>();
   /** When a lock first kept each task from running, and whether it can still wait. */
@@ -114,12 +127,16 @@ export function createMaintain(options: MaintainOptions): Role {
     get postponed() {
       return [...blocked].flatMap(([{ name }, { canWait }]) => (canWait ? name : []));
     },
+    get unconfirmedRetention() {
+      return consent?.unconfirmed;
+    },
     // Every failure is retried.
     failed: false,
     async run(signal) {
+      const wakeOn = consent && { listener: db.listener, channel: RETENTION_CHANNEL };
       await Promise.all([
         store.upkeep.run(signal),
-        repeat({ name: "Running maintenance", stuckAfterMs: BULK_STEP_MS, intervalMs, signal }, () =>
+        repeat({ name: "Running maintenance", stuckAfterMs: BULK_STEP_MS, intervalMs, signal, wakeOn }, () =>
           round(signal),
         ),
         options.erasures?.run(signal),

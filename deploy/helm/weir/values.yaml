@@ -60,6 +60,9 @@ portal:
 # The job that runs `weir migrate` before each install and upgrade.
 migrate:
   activeDeadlineSeconds: 3600
+  # Consents to a shorter retention before the rollout. Repeat the retention settings here, such as
+  # "WEIR_RETENTION=30d WEIR_RETENTION_DROP=true". If other settings need consent, the job weir-confirm fails.
+  confirmRetention: ""
   settings: {}
   resources:
     requests: { cpu: 100m, memory: 256Mi }

@@ -6,13 +6,14 @@ import { listProcessFaults } from "#runtime/process-faults.ts";
 import { type Service } from "#runtime/service.ts";
 
 import { type Database } from "../db/pool.ts";
-import { reportFaults } from "./worker-faults.ts";
+import { type Fault, reportFaults } from "./worker-faults.ts";
 
 /** What a worker's role says about its background tasks. */
 interface RoleFaults {
   readonly name: string;
   readonly faults?: readonly string[];
   readonly postponed?: readonly string[];
+  readonly unconfirmedRetention?: string | undefined;
 }
 
 const INTERVAL_MS = 2_000;
@@ -25,12 +26,15 @@ export function createFaultReporter(db: Database, log: Logger, roles: readonly R
   const reporterId = randomUUID();
   let hasReported = false;
   const task = createPeriodicTask("Reporting faults", INTERVAL_MS, log.scope("status"), async () => {
-    const found = [
+    const found: Fault[] = [
       ...listProcessFaults().map((fault) => ({ ...fault, role: "process" })),
       ...roles.flatMap(({ name: role, faults = [], postponed = [] }) => [
         ...faults.map((message) => ({ role, message })),
         ...postponed.map((message) => ({ role, message, isPostponed: true })),
       ]),
+      ...roles.flatMap(({ name: role, unconfirmedRetention: message }): Fault[] =>
+        message === undefined ? [] : [{ role, message, code: "RETENTION_UNCONFIRMED" }],
+      ),
     ];
     if (found.length === 0 && !hasReported) return;
     hasReported = true;

@@ -13,7 +13,7 @@ export const MAINTENANCE = defineGroup({
       schema: period({ months: 1, days: 1 }),
       unit: "period",
       description:
-        "How long events are kept, by their time attribute. A table partition is detached once all of it is older than this. Partitions are days up to 31d, weeks below 4mo, and otherwise months. It needs WEIR_RETENTION_DROP. Set both for weir migrate too. If unset, events are kept forever.",
+        "How long events are kept, by their time attribute. A table partition is detached once all of it is older than this. Partitions are days up to 31d, weeks below 4mo, and otherwise months. It needs WEIR_RETENTION_DROP. Set both for weir migrate too. A first or shorter period needs weir retention confirm. If unset, events are kept forever.",
     },
     retentionDrop: {
       name: "WEIR_RETENTION_DROP",

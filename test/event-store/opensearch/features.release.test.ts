@@ -32,6 +32,7 @@ import { silentLogger } from "../../support/logger.ts";
 import { createTenantClients } from "../../support/tenants.ts";
 import { openTail, type Tail } from "../../support/server/tenant-installation.ts";
 import { createSubscriber, PULL } from "../../support/deliveries/subscriber.ts";
+import { startConfirmedWorker } from "../../support/retention.ts";
 import { useOpenSearch } from "./fixture.ts";
 
 // Tenants, erasure and retention through a real server and worker. Their own suites run on PostgreSQL.
@@ -226,7 +227,7 @@ test("an expired event is kept for its delivery, can be erased there, and does n
   await queue.publish({ ...about("carol", "held"), time }, { ...about("dave", "erased"), time }, "new");
   const stored = async () =>
     idsOf((await clients.search.searchEvents({ filter: `source = "${queue.source}"` })).events);
-  const maintainer = await fixture.weir.startWorker({
+  const maintainer = await startConfirmedWorker(fixture.weir, {
     WEIR_WORKER_ROLES: "maintain",
     WEIR_RETENTION: "7d",
     WEIR_RETENTION_DROP: "false",

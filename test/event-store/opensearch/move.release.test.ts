@@ -21,6 +21,7 @@ import { silentLogger } from "../../support/logger.ts";
 import { expire, persistBatch } from "../../support/persist.ts";
 import { useOpenSearch } from "./fixture.ts";
 import { runStoreCommand } from "../../support/cli/store-command.ts";
+import { confirmRetention } from "../../support/retention.ts";
 
 // test/upgrade/opensearch-move.release.test.ts moves a running Weir. The tests here run in order.
 
@@ -150,6 +151,7 @@ test("cleaning deletes nothing while OpenSearch lacks a moved event that has not
     WEIR_RETENTION_GRACE: "0s",
     WEIR_RETENTION_DROP: "false",
   };
+  await confirmRetention(suite.url, env);
   await expect(runStoreCommand(suite.url, { env }, "clean --yes")).rejects.toThrow("were moved for 2");
   await transaction(suite.db, (tx) => beginRemoval(tx, { ...indices[0]!, index: "", drop: false }));
   await expect(store("clean --yes")).rejects.toThrow("were moved for 2");

@@ -12,6 +12,7 @@ import { rejectionOf } from "../../support/server/clients.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { hasHistory } from "../../support/repository.ts";
 import { checkOutReleased, RELEASES } from "../../support/programs/released.ts";
+import { startConfirmedWorker } from "../../support/retention.ts";
 import { useOpenSearch } from "./fixture.ts";
 import { logOf, type Product, startProduct } from "./product.ts";
 
@@ -65,7 +66,7 @@ test("retention deletes an expired index, and a delivery that waits still gets i
     WEIR_RETENTION_GRACE: "0s",
     WEIR_RETENTION_DROP: "true",
   };
-  const maintainer = await fixture.weir.startWorker(settings);
+  const maintainer = await startConfirmedWorker(fixture.weir, settings);
   await expect
     .poll(async () => (await readSizes(suite.cluster)).map(({ index }) => index).join())
     .not.toContain(oldest!.name);

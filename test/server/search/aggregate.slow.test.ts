@@ -14,6 +14,7 @@ import {
 import { weirErrorOf } from "../../../sdk/index.ts";
 import { runWithEnv } from "../../support/cli/command.ts";
 import { erase } from "../../support/erasures/fixture.ts";
+import { startConfirmedWorker } from "../../support/retention.ts";
 import { type Clients, createClients, rejectionOf } from "../../support/server/clients.ts";
 import { sketch } from "../../support/server/events.ts";
 import { sql } from "../../support/server/poison.ts";
@@ -400,7 +401,7 @@ test("retention makes a result incomplete only if the filter starts or ends befo
     WEIR_RETENTION_DROP: "true",
   };
   const soon = { timeout: 60_000, interval: 100 };
-  const first = await site.weir.startWorker(retention);
+  const first = await startConfirmedWorker(site.weir, retention);
   await expect.poll(() => keptSince(site.acme, daysAgo(300)), soon).toBeDefined();
   const ofTenant = await keptSince(site.acme, daysAgo(300));
   expect(await keptSince(site.operator, daysAgo(300))).toBeUndefined();

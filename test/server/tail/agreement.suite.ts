@@ -14,6 +14,7 @@ import { createWeirClient } from "../../../sdk/index.ts";
 import { startCommand } from "../../support/cli/command.ts";
 import { erase } from "../../support/erasures/fixture.ts";
 import { createRandom } from "../../support/random.ts";
+import { startConfirmedWorker } from "../../support/retention.ts";
 import { type Clients, rejectionOf } from "../../support/server/clients.ts";
 import { sketch, toMessage } from "../../support/server/events.ts";
 import { openTail, type TailRequest } from "../../support/server/tailing.ts";
@@ -175,7 +176,7 @@ export function testTailAgreement(product: () => { readonly weir: Weir; readonly
     }
     async function maintain(work?: () => Promise<unknown>): Promise<void> {
       await run();
-      const worker = await weir.startWorker(MAINTAINER);
+      const worker = await startConfirmedWorker(weir, MAINTAINER);
       await expect.poll(() => search(old), SOON).toEqual([]);
       await work?.();
       await worker.stop();

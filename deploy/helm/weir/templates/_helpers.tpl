@@ -78,7 +78,7 @@ labels:
 {{ $repository }}:{{ $tag }}
 {{- end }}
 
-{{/* A pod template. It ends inside its only container, so that a caller can add ports and probes. */}}
+{{/* A pod template. It ends inside its only container, so that a caller can add ports and probes. `args` replaces the command. */}}
 {{- define "weir.pod" -}}
 {{- $values := .root.Values -}}
 {{- $selector := include "weir.selector" . | fromYaml -}}
@@ -115,7 +115,7 @@ spec:
     - name: {{ .component }}
       image: {{ include "weir.image" .root | quote }}
       imagePullPolicy: {{ $values.image.pullPolicy }}
-      args: [{{ eq .component "portal" | ternary "server" .component }}]
+      args: {{ .args | default (list (eq .component "portal" | ternary "server" .component)) | toJson }}
       envFrom:
         - secretRef:
             name: {{ required "Set existingSecret to the name of a Secret that has WEIR_DATABASE_URL." $values.existingSecret | quote }}

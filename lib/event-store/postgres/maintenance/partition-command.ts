@@ -1,4 +1,5 @@
 import { createDatabase } from "#postgres/db/pool.ts";
+import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 
@@ -35,8 +36,9 @@ async function partition(months: readonly string[]): Promise<void> {
         : "Each line is a month and its number of rows in the default partition. To move them, run: weir partition MONTH\n",
     );
   }
+  const { age } = await readRuleInForce(db, config.maintenance.retention);
   for (const month of months) {
-    const outcome = await ensureMonthlyPartition(db, month, config.maintenance.retention.age);
+    const outcome = await ensureMonthlyPartition(db, month, age);
     process.stdout.write(`${month} ${OUTCOMES[outcome]}\n`);
     if (outcome === "made")
       process.stderr.write(

@@ -4,8 +4,9 @@ import { type ProcessFault } from "#runtime/process-faults.ts";
 import { timestampMicros } from "../../db/encoding/columns.ts";
 import { boolean, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
 
-/** A background task that keeps failing or, if it has a code, a fault of a whole process. */
-export interface Fault extends Partial<ProcessFault> {
+/** A background task that keeps failing or, if it has a code, a fault of a whole process or of its settings. */
+export interface Fault extends Partial<Pick<ProcessFault, "process">> {
+  readonly code?: ProcessFault["code"] | "RETENTION_UNCONFIRMED";
   readonly role: string;
   /** Names the task and the cause. */
   readonly message: string;

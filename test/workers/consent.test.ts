@@ -1,0 +1,129 @@
+import { tmpdir } from "node:os";
+import { describe, expect, test } from "vitest";
+
+import { KEEP_FOREVER, type RetentionRule } from "#core/retention/rule.ts";
+import { listPartitions } from "#event-store/postgres/partitions/catalog.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
+import { migrate } from "#event-store/setup.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { adoptRule, confirmRule, readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
+
+import { type Consent, createConsent } from "../../workers/maintain/consent.ts";
+import { startCommand } from "../support/cli/command.ts";
+import { readStatus } from "../support/cli/status.ts";
+import { createDatabaseBefore, createTestDatabase, runOnce } from "../support/database.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { silentLogger } from "../support/logger.ts";
+import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+
+const soon = { timeout: 30_000, interval: 200 };
+const DAY_MS = 86_400_000;
+const MONTHS: RetentionRule = { age: { months: 13, days: 0 }, drop: true };
+const DAYS: RetentionRule = { age: { months: 0, days: 13 }, drop: true };
+const { signal } = new AbortController();
+
+test("13d in place of 13mo deletes nothing, and is a problem until the operator confirms it", async () => {
+  await using fixture = await startDeliveryFixture({
+    serve: true,
+    env: { WEIR_RETENTION: "13mo", WEIR_RETENTION_DROP: "true", WEIR_RETENTION_GRACE: "0s" },
+  });
+  const { weir, clients } = fixture;
+  const queue = await fixture.pull();
+  await queue.publish({ id: "old", time: new Date(Date.now() - 80 * DAY_MS).toISOString() }, "new");
+  const stored = async () =>
+    (await clients.search.searchEvents({ filter: `source = "${queue.source}"` })).events.length;
+  const problem = async () => (await readStatus(weir)).problems["retention"];
+  const env = { WEIR_DATABASE_URL: weir.databaseUrl, WEIR_RETENTION: "13d", WEIR_RETENTION_DROP: "true" };
+  const confirm = (...args: string[]) =>
+    startCommand(["retention", "confirm", ...args], { cwd: tmpdir(), env }).ended;
+
+  await expect
+    .poll(() => queryOnce(weir.databaseUrl, "select from admin.confirmed_retention"), soon)
+    .toHaveLength(1);
+  await weir.restartServer({ WEIR_RETENTION: "13d" });
+  await expect
+    .poll(problem, soon)
+    .toMatch(/WEIR_RETENTION=13d .* deletes events after 13 months\..* retention confirm$/);
+  expect(await confirm()).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/after 13 days[^]*after 13 months[^]*: 1 \(about .*delete them for good/),
+    stderr: "Nothing was changed. To go ahead, add --yes.\n",
+  });
+  expect(await confirm("--yes", "--only", "WEIR_RETENTION=30d WEIR_RETENTION_DROP=true")).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("not the settings that --only allows"),
+  });
+  expect(await stored()).toBe(2);
+
+  expect((await confirm("--yes", "--only", "WEIR_RETENTION_DROP=true WEIR_RETENTION=13d")).code).toBe(0);
+  await expect.poll(stored, soon).toBe(1);
+  await expect.poll(problem, soon).toBeUndefined();
+  expect(await confirm()).toMatchObject({ code: 0, stdout: expect.stringContaining("need no consent") });
+}, 120_000);
+
+describe("a worker's settings", () => {
+  async function start(db: Database, own: RetentionRule): Promise<Consent> {
+    const consent = createConsent({ db, events: createEventStore(db), log: silentLogger, own });
+    await consent.check(signal);
+    return consent;
+  }
+  const storeEvent = (db: Database) =>
+    transaction(db, (tx) => insertEvents(tx, [sketchEvent({ offset: 0n })]));
+
+  test("need no consent while there is no event, but do as soon as there is one, however young", async () => {
+    await using database = await createTestDatabase();
+    await using db = openDatabase(database.url);
+    await start(db, KEEP_FOREVER);
+    expect((await start(db, MONTHS)).unconfirmed).toBeUndefined();
+    await storeEvent(db);
+    expect((await start(db, DAYS)).unconfirmed).toContain("WEIR_RETENTION=13d");
+    expect(await readRuleInForce(db, DAYS)).toEqual(MONTHS);
+  });
+
+  test("withdraw the consent to a shorter period at its start, or else after a day for the rollout", async () => {
+    await using database = await createTestDatabase();
+    await using db = openDatabase(database.url);
+    await storeEvent(db);
+    expect((await start(db, DAYS)).unconfirmed).toBeUndefined();
+    const running = await start(db, MONTHS);
+    expect(await readRuleInForce(db, DAYS)).toEqual(MONTHS);
+
+    await confirmRule(db, DAYS);
+    await running.check(signal);
+    await adoptRule(db, KEEP_FOREVER, MONTHS);
+    expect(await readRuleInForce(db, DAYS)).toEqual(DAYS);
+    expect(await readRuleInForce(db, MONTHS)).toEqual(MONTHS);
+    await db.pool.query("update admin.confirmed_retention set confirmed_at = now() - interval '25 h'");
+    await running.check(signal);
+    expect(await readRuleInForce(db, DAYS)).toEqual(MONTHS);
+  });
+});
+
+test("migrating with an unconfirmed period leaves the table partitions as they are", async () => {
+  await using database = await createTestDatabase();
+  await using db = openDatabase(database.url);
+  await migrate({ url: database.url, logger: silentLogger });
+  await confirmRule(db, MONTHS);
+  const before = await listPartitions(db.pool);
+  await migrate({ url: database.url, logger: silentLogger, retention: DAYS.age });
+  expect(await listPartitions(db.pool)).toEqual(before);
+});
+
+test.each([
+  [{ ...MONTHS, periods: [] }, MONTHS],
+  [null, KEEP_FOREVER],
+])("an upgrade confirms what the workers last applied: %j", { tags: "slow" }, async (last, confirmed) => {
+  await using database = await createDatabaseBefore("0193");
+  const retention = last === null ? "null" : `'${JSON.stringify(last)}'`;
+  await runOnce(
+    database.url,
+    `insert into admin.database_size (day, bytes, lowest_bytes, retention)
+      values ('2026-01-01Z', 1, 1, '${JSON.stringify(DAYS)}'), ('2026-01-02Z', 1, 1, ${retention})`,
+  );
+  await migrate({ url: database.url, logger: silentLogger });
+  await using db = openDatabase(database.url);
+  expect(await readRuleInForce(db, DAYS)).toEqual(confirmed);
+});

@@ -1,0 +1,33 @@
+import { timeIs } from "#core/filter/time-bounds.ts";
+import { type Shortening } from "#core/retention/consent.ts";
+import { type EventSearch } from "#core/store/search.ts";
+import { StoreTimeoutError } from "#core/store/store.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+
+/** Limits for {@link countAffected}. */
+export interface CountOptions {
+  /** Counting stops at this number. */
+  readonly limit: number;
+  /** Counts only the events before this time, in milliseconds since 1970. */
+  readonly before?: number;
+  readonly signal?: AbortSignal;
+}
+
+const BUDGET_MS = 10_000;
+
+/** Counts the stored events to which a shortening applies. If the count is not exact, there may be more. */
+export async function countAffected(
+  events: Pick<EventSearch, "count">,
+  _shortening: Shortening,
+  { limit, before, signal }: CountOptions,
+): Promise<{ readonly count: number; readonly isExact: boolean }> {
+  const filter = before === undefined ? undefined : timeIs("<", BigInt(before) * 1_000n);
+  const query = { filter, now: Date.now(), visibility: ALL_EVENTS, order: "time desc", limit } as const;
+  try {
+    const { value, bounds } = await events.count({ ...query, budgetMs: BUDGET_MS }, signal);
+    return { count: value, isExact: bounds === undefined && value < limit };
+  } catch (error) {
+    if (!(error instanceof StoreTimeoutError)) throw error;
+    return { count: 0, isExact: false };
+  }
+}
