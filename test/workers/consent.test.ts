@@ -83,6 +83,20 @@ describe("a worker's settings", () => {
     expect(await readRuleInForce(db, DAYS)).toEqual(MONTHS);
   });
 
+  test("need consent for a short source only if it has events", async () => {
+    await using database = await createTestDatabase();
+    await using db = openDatabase(database.url);
+    await storeEvent(db);
+    await start(db, MONTHS);
+    const withShort = (pattern: string): RetentionRule => ({
+      ...MONTHS,
+      short: { days: 7, sources: [pattern] },
+    });
+    expect((await start(db, withShort("/devices/*"))).unconfirmed).toBeUndefined();
+    expect((await start(db, withShort("/*"))).unconfirmed).toContain("WEIR_RETENTION_SHORT_SOURCES=/*");
+    expect(await readRuleInForce(db, withShort("/*"))).toEqual(withShort("/devices/*"));
+  });
+
   test("withdraw the consent to a shorter period at its start, or else after a day for the rollout", async () => {
     await using database = await createTestDatabase();
     await using db = openDatabase(database.url);

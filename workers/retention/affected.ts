@@ -1,5 +1,7 @@
+import { joinFilters } from "#core/filter/conjuncts.ts";
 import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Shortening } from "#core/retention/consent.ts";
+import { filterOfPattern } from "#core/retention/sources.ts";
 import { type EventSearch } from "#core/store/search.ts";
 import { StoreTimeoutError } from "#core/store/store.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
@@ -9,7 +11,7 @@ export interface CountOptions {
   /** Counting stops at this number. */
   readonly limit: number;
   /** Counts only the events before this time, in milliseconds since 1970. */
-  readonly before?: number;
+  readonly before?: number | undefined;
   readonly signal?: AbortSignal;
 }
 
@@ -18,10 +20,13 @@ const BUDGET_MS = 10_000;
 /** Counts the stored events to which a shortening applies. If the count is not exact, there may be more. */
 export async function countAffected(
   events: Pick<EventSearch, "count">,
-  _shortening: Shortening,
+  { pattern }: Shortening,
   { limit, before, signal }: CountOptions,
 ): Promise<{ readonly count: number; readonly isExact: boolean }> {
-  const filter = before === undefined ? undefined : timeIs("<", BigInt(before) * 1_000n);
+  const filter = joinFilters("and", [
+    ...(pattern === undefined ? [] : [filterOfPattern(pattern)]),
+    ...(before === undefined ? [] : [timeIs("<", BigInt(before) * 1_000n)]),
+  ]);
   const query = { filter, now: Date.now(), visibility: ALL_EVENTS, order: "time desc", limit } as const;
   try {
     const { value, bounds } = await events.count({ ...query, budgetMs: BUDGET_MS }, signal);

@@ -56,17 +56,32 @@ export async function confirmRetention({ db, events, own, only, say, ask }: Conf
 }
 
 async function describeEffect(events: Confirmation["events"], shortening: Shortening): Promise<string> {
-  const { age, drop } = shortening;
+  const { age, drop, pattern } = shortening;
+  const days = describeAge(age);
+  if (pattern !== undefined) {
+    const amount = await describeAmount(events, shortening);
+    return (
+      `Stored events of ${pattern}: ${amount}. Weir would delete the events of these sources for good once they are ${days} old. ` +
+      "Those from before these sources got a short retention keep the long retention."
+    );
+  }
   const before = periodOfSize(subtractAge(new Date(), age).getTime(), "day").from;
+  const day = new Date(before).toISOString().slice(0, "YYYY-MM-DD".length);
+  return (
+    `Stored events from before ${day}: ${await describeAmount(events, shortening, before)}. ` +
+    `Weir would ${drop ? "delete them for good" : "detach them"}, and every other event once it is ${days} old.`
+  );
+}
+
+async function describeAmount(
+  events: Confirmation["events"],
+  shortening: Shortening,
+  before?: number,
+): Promise<string> {
   const { count, isExact } = await countAffected(events, shortening, { limit: MAX_COUNTED, before });
   const { bytesPerEvent } = await events.usage();
   const size = count === 0 ? "" : ` (about ${formatBytes(count * bytesPerEvent)})`;
-  const amount = `${count.toLocaleString("en")}${isExact ? "" : " or more"}${size}`;
-  const day = new Date(before).toISOString().slice(0, "YYYY-MM-DD".length);
-  return (
-    `Stored events from before ${day}: ${amount}. Weir would ${drop ? "delete them for good" : "detach them"}, ` +
-    `and every other event once it is ${describeAge(age)} old.`
-  );
+  return `${count.toLocaleString("en")}${isExact ? "" : " or more"}${size}`;
 }
 
 /** @throws ConfigError if the settings are invalid. */

@@ -30,3 +30,21 @@ test.each([
   expect(listShortenings(confirmed, own, NOW)).toEqual([]);
   expect(allowedByBoth(confirmed, own, NOW)).toEqual(own);
 });
+
+const short = (count: number, ...sources: string[]): RetentionRule => ({
+  ...KEEP_FOREVER,
+  short: { days: count, sources },
+});
+
+test.each([
+  ["a first source", KEEP_FOREVER, short(7, "/a"), ["/a"], KEEP_FOREVER],
+  ["another source", short(7, "/a"), short(7, "/a", "/b"), ["/b"], short(7, "/a")],
+  ["a wider prefix", short(7, "/a/*", "/b"), short(7, "/*"), ["/*"], short(7, "/a/*", "/b")],
+  ["fewer days", short(7, "/a"), short(3, "/a"), ["/a"], short(7, "/a")],
+  ["more days", short(3, "/a"), short(7, "/a"), [], short(7, "/a")],
+  ["a narrower prefix", short(7, "/*"), short(7, "/a/*"), [], short(7, "/a/*")],
+  ["no short retention", short(7, "/a"), KEEP_FOREVER, [], KEEP_FOREVER],
+])("the short retention with %s", (_, confirmed, own, needConsent, inForce) => {
+  expect(listShortenings(confirmed, own, NOW).map(({ pattern }) => pattern)).toEqual(needConsent);
+  expect(allowedByBoth(confirmed, own, NOW)).toEqual(inForce);
+});

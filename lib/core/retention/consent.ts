@@ -1,12 +1,14 @@
 import { type Age, subtractAge } from "../store/age.ts";
-import { type RetentionRule } from "./rule.ts";
+import { type RetentionRule, type ShortRetention, shortAge, shortDaysOf } from "./rule.ts";
+import { covers } from "./sources.ts";
 
 // A mistyped setting must not delete events, so a worker removes only what both the confirmed rule and its own settings allow:
 //
-//   confirmed       settings        in force        needs consent
-//   13mo, drop      13d, drop       13mo, drop      yes
-//   13d, drop       13mo, drop      13mo, drop      no
-//   13mo, detach    13mo, drop      13mo, detach    yes
+//   confirmed       settings             in force        needs consent
+//   13mo, drop      13d, drop            13mo, drop      yes
+//   13d, drop       13mo, drop           13mo, drop      no
+//   13mo, detach    13mo, drop           13mo, detach    yes
+//   7d for /api     3d for /api, /web    7d for /api     yes
 //
 // Months differ in length, so periods are compared by how far they reach back from `now`.
 
@@ -15,21 +17,40 @@ export interface Shortening {
   /** How long the rule keeps them. */
   readonly age: Age;
   readonly drop: boolean;
+  /** Their sources, if they have the short retention. Otherwise they are all events. */
+  readonly pattern?: string;
 }
 
 /** Returns the rule that removes only what both rules allow. */
 export function allowedByBoth(confirmed: RetentionRule, own: RetentionRule, now: Date): RetentionRule {
   const longer = isShorter(own.age, confirmed.age, now) ? confirmed.age : own.age;
-  return { age: longer, drop: confirmed.drop && own.drop && longer !== undefined };
+  const drop = confirmed.drop && own.drop && longer !== undefined;
+  return {
+    age: longer,
+    drop,
+    short: own.short && confirmed.short && shortOfBoth(confirmed.short, own.short),
+  };
+}
+
+function shortOfBoth(first: ShortRetention, second: ShortRetention): ShortRetention | undefined {
+  const within = (inner: ShortRetention, outer: ShortRetention): string[] =>
+    inner.sources.filter((pattern) => outer.sources.some((other) => covers(other, pattern)));
+  const sources = [...new Set([...within(first, second), ...within(second, first)])].toSorted();
+  return sources.length === 0 ? undefined : { days: Math.max(first.days, second.days), sources };
 }
 
 /** Lists what `own` removes beyond what `confirmed` allows. If there is nothing, `own` needs no consent. */
 export function listShortenings(confirmed: RetentionRule, own: RetentionRule, now: Date): Shortening[] {
-  const { age, drop } = own;
-  return age === undefined || allows(confirmed, { age, drop }, now) ? [] : [{ age, drop }];
+  const { age, drop, short } = own;
+  const all: Shortening[] = [
+    ...(age === undefined ? [] : [{ age, drop }]),
+    ...(short?.sources.map((pattern) => ({ age: shortAge(short.days), drop: true, pattern })) ?? []),
+  ];
+  return all.filter((each) => !allows(confirmed, each, now));
 }
 
-function allows(confirmed: RetentionRule, { age, drop }: Shortening, now: Date): boolean {
+function allows(confirmed: RetentionRule, { age, drop, pattern }: Shortening, now: Date): boolean {
+  if (pattern !== undefined) return age.days >= (shortDaysOf(confirmed, pattern) ?? Infinity);
   return !isShorter(age, confirmed.age, now) && (confirmed.drop || !drop);
 }
 

@@ -1,4 +1,5 @@
 import { type Age } from "../store/age.ts";
+import { covers } from "./sources.ts";
 
 /** How long events are kept. It is plain data, which is stored as JSON. */
 export interface RetentionRule {
@@ -28,3 +29,13 @@ export type ReadRetention = () => Promise<RetentionRule>;
 
 /** The rule that removes nothing. */
 export const KEEP_FOREVER: RetentionRule = { drop: false };
+
+/** After how many days a rule's short retention removes the events of a source pattern. Undefined unless it covers them all. */
+export function shortDaysOf({ short }: RetentionRule, pattern: string): number | undefined {
+  return short?.sources.some((each) => covers(each, pattern)) ? short.days : undefined;
+}
+
+/** The days of a short retention as a period. */
+export function shortAge(days: number): Age {
+  return { months: 0, days };
+}

@@ -1,3 +1,5 @@
+import { type Filter } from "../filter/tree.ts";
+
 // The short retention chooses its events by source. A pattern is an exact source, or a prefix and `*`. Either is one
 // range of sources in the order of code points, which is the order of PostgreSQL's collation C:
 //
@@ -39,4 +41,11 @@ export function matchesSource(pattern: string, source: string): boolean {
 /** Whether `outer` matches every source that `inner` matches. Two patterns overlap only if one covers the other. */
 export function covers(outer: string, inner: string): boolean {
   return matchesSource(outer, inner);
+}
+
+/** The filter for the events whose source matches a pattern. */
+export function filterOfPattern(pattern: string): Filter {
+  const field = { kind: "string", name: "source" } as const;
+  if (pattern.endsWith("*")) return { kind: "glob", field, runs: [pattern.slice(0, -1), ""] };
+  return { kind: "compare", field, op: "=", value: { kind: "string", text: pattern } };
 }

@@ -1,5 +1,5 @@
 import { type Age } from "../store/age.ts";
-import { type RetentionRule } from "./rule.ts";
+import { type RetentionRule, shortAge } from "./rule.ts";
 
 /** A period in words, such as "13 months", which is harder to misread than a setting. */
 export function describeAge({ months, days }: Age): string {
@@ -8,14 +8,28 @@ export function describeAge({ months, days }: Age): string {
 }
 
 /** What a rule does, as a clause without a subject, such as "deletes events after 13 months". */
-export function describeRule({ age, drop }: RetentionRule): string {
-  if (age === undefined) return "keeps events forever";
-  return `${drop ? "deletes" : "detaches"} events after ${describeAge(age)}`;
+export function describeRule({ age, drop, short }: RetentionRule): string {
+  const events = short === undefined ? "events" : "other events";
+  const long =
+    age === undefined
+      ? `keeps ${events} forever`
+      : `${drop ? "deletes" : "detaches"} ${events} after ${describeAge(age)}`;
+  if (short === undefined) return long;
+  return `deletes the events of ${short.sources.join(", ")} after ${describeAge(shortAge(short.days))}, and ${long}`;
 }
 
 /** The settings that give a rule, such as "WEIR_RETENTION=13mo WEIR_RETENTION_DROP=true". Empty if it needs none. */
-export function formatSettings({ age, drop }: RetentionRule): string {
-  if (age === undefined) return "";
-  const period = age.months > 0 ? `${age.months}mo` : `${age.days}d`;
-  return `WEIR_RETENTION=${period} WEIR_RETENTION_DROP=${drop}`;
+export function formatSettings({ age, drop, short }: RetentionRule): string {
+  const settings: string[] = [];
+  if (age !== undefined)
+    settings.push(
+      `WEIR_RETENTION=${age.months > 0 ? `${age.months}mo` : `${age.days}d`}`,
+      `WEIR_RETENTION_DROP=${drop}`,
+    );
+  if (short !== undefined)
+    settings.push(
+      `WEIR_RETENTION_SHORT=${short.days}d`,
+      `WEIR_RETENTION_SHORT_SOURCES=${short.sources.join(",")}`,
+    );
+  return settings.join(" ");
 }
