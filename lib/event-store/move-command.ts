@@ -125,6 +125,10 @@ export async function runStoreCommand(
   }
   if (command === "cancel" && begun === undefined) return say("There is no move to cancel.");
 
+  if (command !== "cancel" && (await oldStore.usesShortRetention(db)))
+    throw new OperatorError(
+      "OpenSearch has no short retention. To move anyway, first restart the workers without WEIR_RETENTION_SHORT and WEIR_RETENTION_SHORT_SOURCES.",
+    );
   if ((await readLogChoice(db.pool))?.kind === "postgres")
     throw new OperatorError(
       `OpenSearch needs Kafka, and this installation's event log is in PostgreSQL. Run \`${weirCommand("log move")}\` first.`,

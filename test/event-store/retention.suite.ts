@@ -9,7 +9,6 @@ import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
-import { type Expiry } from "../../workers/retention/expire.ts";
 import { fetchKeptEvents, listKeptEvents } from "#postgres/retention/kept-events.ts";
 import { changeSubscription, createSubscription, deleteSubscription } from "#postgres/subscriptions/store.ts";
 
@@ -39,7 +38,7 @@ export function testRetention(subject: StoreUnderTest): void {
       ...more,
     });
   const claim = () => takeOver(subject.db, { group: topic, topic, partition: 0, owner: "test" });
-  const run = (options: Partial<Expiry> = {}): Promise<void> =>
+  const run = (options: Parameters<typeof expire>[2] = {}): Promise<void> =>
     expire(subject.db, daysAgo(30), { store: subject.maintenance, events: subject.store, ...options });
 
   async function commit(events: readonly StoredEvent[], store = subject.store) {

@@ -36,15 +36,22 @@ export function storeMaintenance(
 }
 
 /** Drops what has expired by `cutoff`, as retention does while Kafka still has every record. Default: PostgreSQL's store. */
-export function expire(db: Database, cutoff: Date, options: Partial<Expiry> = {}): Promise<void> {
-  return expireEvents({
+export function expire(
+  db: Database,
+  cutoff: Date,
+  { drop = true, ...options }: Partial<Expiry> & { readonly drop?: boolean } = {},
+): Promise<void> {
+  return expireEvents({ ...expiryOf(db, cutoff), ...options }, drop);
+}
+
+/** The parameters with which retention removes what has expired by `cutoff` from PostgreSQL's store. */
+export function expiryOf(db: Database, cutoff: Date): Expiry {
+  return {
     db,
     store: storeMaintenance(db),
     events: createEventStore(db),
     cutoff,
-    drop: true,
     log: { topic: "", starts: new Map() },
     signal: new AbortController().signal,
-    ...options,
-  });
+  };
 }

@@ -1,5 +1,5 @@
 import { type PartitionRange } from "#core/store/log.ts";
-import { type StoreMaintenance } from "#core/store/maintenance.ts";
+import { type ExpiredPeriod, type Removal, type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { withinStep } from "#core/store/steps.ts";
 import { type EventWriter } from "#core/store/writer.ts";
@@ -21,9 +21,7 @@ export interface Expiry {
   /** Periods that end at or before this time are removed. */
   readonly cutoff: Date;
   /** Says whether an expired period must stay for now. Default: none must. */
-  readonly mustWait?: (period: TimeSpan) => Promise<boolean>;
-  /** Also frees their space. */
-  readonly drop: boolean;
+  readonly mustWait?: (period: ExpiredPeriod) => Promise<boolean>;
   /** Earlier offsets cannot be audited or read again, so they are not recorded. */
   readonly log: LogStarts;
   readonly signal: AbortSignal;
@@ -31,7 +29,7 @@ export interface Expiry {
 
 /** One reading of a period, which saves what must outlive its events. */
 interface Pass {
-  readonly period: TimeSpan;
+  readonly period: ExpiredPeriod;
   /** Where the previous pass ended. Without it, this one reads everything. */
   readonly since?: StoringProgress;
   /** No event of the period was stored since then, though one may have a new delivery. */
@@ -50,26 +48,76 @@ const EARLIEST_TIME = -MAX_INT64;
  * Removes the expired periods from any event store. Before each goes, its offsets are recorded and the events that
  * deliveries still need are kept. Safe to repeat, and to run in several processes at once.
  *
+ * @param drop also frees their space.
  * @throws the first failure. It does not stop the other periods, unless it is a lock timeout, because other sessions
  * queue behind the lock request.
  */
-export async function expireEvents(expiry: Expiry): Promise<void> {
-  const { store, cutoff, signal } = expiry;
+export async function expireEvents(expiry: Expiry, drop: boolean): Promise<void> {
+  const { db, store, cutoff, signal } = expiry;
+  const expire = async (period: TimeSpan): Promise<void> => {
+    const last = await expirePeriod(expiry, period, (saving) =>
+      store.remove(period, { ...saving, drop }, signal),
+    );
+    if (last === undefined) return;
+    // purgeBeforeOldest stops at the oldest event, which may be one that has just arrived late.
+    const [from, before] = [new Date(period.from), BigInt(period.before) * 1_000n];
+    await purgeFinished(db, { from, before, lastId: last.lastDelivery }, signal);
+  };
+  await expireEach(expiry, await store.listExpired(cutoff), expire, () => purgeBeforeOldest(expiry));
+}
+
+/**
+ * Like {@link expireEvents}, for the short parts that some source patterns cover. Does nothing if the store has no short
+ * retention.
+ */
+export async function expireShortEvents(expiry: Expiry, sources: readonly string[]): Promise<void> {
+  const {
+    store: { short },
+    cutoff,
+    signal,
+  } = expiry;
+  if (short === undefined) return;
+  await expireEach(
+    expiry,
+    await short.listExpired(sources, cutoff),
+    (period) => expirePeriod(expiry, period, ({ preserve }) => short.remove(period, preserve, signal)),
+    () => short.cleanUp(sources, cutoff, signal),
+  );
+}
+
+/** Expires each period and cleans up. Then it deletes the kept events and expired offsets that nothing needs any more. */
+async function expireEach<Period>(
+  { db, log, signal }: Expiry,
+  periods: readonly Period[],
+  expire: (period: Period) => Promise<unknown>,
+  cleanUp: () => Promise<void>,
+): Promise<void> {
   const failures: unknown[] = [];
-  for (const period of await store.listExpired(cutoff)) {
-    await expirePeriod(expiry, period).catch((error: unknown) => failures.push(error));
+  for (const period of periods) {
+    await expire(period).catch((error: unknown) => failures.push(error));
     if (signal.aborted) return;
     if (failures.some((error) => isLockTimeout(error))) break;
   }
-  await deleteLeftovers(expiry);
+  await cleanUp();
+  await pruneKeptEvents(db, signal);
+  await forgetExpired(db, log, signal);
   if (failures.length > 0) throw failures[0];
 }
 
-// Late events can arrive until the period is removed. The first pass is long, the second catches up with what arrived
-// during it, and so the last one, which stops storing, is short.
-async function expirePeriod(expiry: Expiry, period: TimeSpan): Promise<void> {
-  const { db, store, drop, mustWait, signal } = expiry;
-  if (await mustWait?.(period)) return;
+/**
+ * Returns the progress that the last pass has covered. Returns undefined if the period must wait, or if another process
+ * has removed it.
+ *
+ * Late events can arrive until the period is removed. The first pass is long, the second catches up with what arrived
+ * during it, and so the last one, which stops storing, is short.
+ */
+async function expirePeriod(
+  expiry: Expiry,
+  period: ExpiredPeriod,
+  remove: (saving: Omit<Removal<Tx>, "drop">) => Promise<void>,
+): Promise<StoringProgress | undefined> {
+  const { db, mustWait, signal } = expiry;
+  if (await mustWait?.(period)) return undefined;
   const step: Pass["step"] = (work) => {
     signal.throwIfAborted();
     return transaction(db, work, { lockTimeoutMs: LOCK_TIMEOUT_MS });
@@ -77,17 +125,13 @@ async function expirePeriod(expiry: Expiry, period: TimeSpan): Promise<void> {
   let since = await runPass(expiry, { period, step });
   const catchUp = async (): Promise<void> => void (since = await runPass(expiry, { period, step, since }));
   await catchUp();
-  if (await mustWait?.(period)) return;
+  if (await mustWait?.(period)) return undefined;
   let last: StoringProgress | undefined;
   const preserve = async (tx: Tx, isCaughtUp = false): Promise<void> => {
     last = await runPass(expiry, { period, step: (work) => work(tx), since, isCaughtUp });
   };
-  await store.remove(period, { drop, preserve, catchUp }, signal);
-  // Another process has removed the period.
-  if (last === undefined) return;
-  // deleteLeftovers stops at the oldest event, which may be one that has just arrived late.
-  const [from, before] = [new Date(period.from), BigInt(period.before) * 1_000n];
-  await purgeFinished(db, { from, before, lastId: last.lastDelivery }, signal);
+  await remove({ preserve, catchUp });
+  return last;
 }
 
 /** Returns the progress that the pass has covered. */
@@ -95,7 +139,8 @@ async function runPass(expiry: Expiry, pass: Pass): Promise<StoringProgress> {
   const progress = await pass.step(pauseStoring);
   for (const partition of pass.isCaughtUp ? [] : progress.partitions)
     await recordOffsets(expiry, pass, storedSince(partition, pass.since, expiry.log));
-  if (!pass.isCaughtUp) await recordIfNotEmpty(expiry, pass);
+  // The store itself records what the short retention removes.
+  if (!pass.isCaughtUp && pass.period.sources === undefined) await recordIfNotEmpty(expiry, pass);
   await keepNeededEvents(expiry, pass);
   return progress;
 }
@@ -159,12 +204,10 @@ async function keepNeededEvents({ events }: Expiry, { period, since, step }: Pas
   }
 }
 
-/** Deletes the finished deliveries of removed events, and the kept events and expired offsets that nothing needs any more. */
-async function deleteLeftovers({ db, events, cutoff, log, signal }: Expiry): Promise<void> {
+/** Deletes the finished deliveries from before the oldest event. */
+async function purgeBeforeOldest({ db, events, cutoff, signal }: Expiry): Promise<void> {
   const before = BigInt(cutoff.getTime()) * 1_000n;
   const after = { occurredAt: EARLIEST_TIME, source: "", eventId: "" };
   const [oldest] = await transaction(db, (tx) => events.listKeys(tx, { after, before }, 1));
   await purgeFinished(db, { before: oldest?.occurredAt ?? before }, signal);
-  await pruneKeptEvents(db, signal);
-  await forgetExpired(db, log, signal);
 }

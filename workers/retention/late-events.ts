@@ -1,5 +1,7 @@
+import { joinFilters } from "#core/filter/conjuncts.ts";
 import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
+import { type ExpiredPeriod } from "#core/store/maintenance.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { type EventReader } from "#core/store/store.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
@@ -14,12 +16,13 @@ const MAX_WAIT_MS = 86_400_000;
  */
 export async function mustWait(
   store: Pick<EventReader, "page">,
-  period: TimeSpan,
+  period: ExpiredPeriod,
   { now, ageMs, graceMs }: { readonly now: number; readonly ageMs: number; readonly graceMs: number },
 ): Promise<boolean> {
   const hasReceived = async (from: number, before: number): Promise<boolean> => {
     if (from >= before) return false;
     const of = [...within("time", period), ...within("receive_time", { from, before })];
+    if (period.sources !== undefined) of.push(joinFilters("or", period.sources.map(sourceFilter))!);
     const query = { now, visibility: ALL_EVENTS, order: "time", after: undefined, size: 1 } as const;
     return (await store.page({ ...query, filter: { kind: "and", of } })).events.length > 0;
   };
@@ -30,4 +33,10 @@ export async function mustWait(
 
 function within(name: "time" | "receive_time", { from, before }: TimeSpan): Filter[] {
   return [timeIs(">=", BigInt(from) * 1_000n, name), timeIs("<", BigInt(before) * 1_000n, name)];
+}
+
+function sourceFilter(pattern: string): Filter {
+  const field = { kind: "string", name: "source" } as const;
+  if (pattern.endsWith("*")) return { kind: "glob", field, runs: [pattern.slice(0, -1), ""] };
+  return { kind: "compare", field, op: "=", value: { kind: "string", text: pattern } };
 }

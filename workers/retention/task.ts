@@ -2,8 +2,8 @@ import { isDeepStrictEqual } from "node:util";
 
 import { KEEP_FOREVER, type ReadRetention, type RetentionRule } from "#core/retention/rule.ts";
 import { type Age, subtractAge } from "#core/store/age.ts";
-import { type Task } from "#core/store/maintenance.ts";
-import { periodOfSize, periodSize, type TimeSpan } from "#core/store/periods.ts";
+import { type ExpiredPeriod, type Task } from "#core/store/maintenance.ts";
+import { periodOfSize, periodSize } from "#core/store/periods.ts";
 import { type EventReader } from "#core/store/store.ts";
 import { deleteDuplicates } from "#postgres/accounting/retention.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
@@ -13,7 +13,7 @@ import { pruneKeptEvents } from "#postgres/retention/kept-events.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { expireEvents, type Expiry } from "./expire.ts";
+import { expireEvents, expireShortEvents, type Expiry } from "./expire.ts";
 import { mustWait } from "./late-events.ts";
 
 /** How long events are kept. */
@@ -46,12 +46,18 @@ const SEGMENT_MS = 8 * DAY_MS;
 /** Under any retention below four months, every event has expired after this long without a new one. */
 const MAX_QUIET_MS = 150 * DAY_MS;
 
+/** One of the two retention periods of a rule. */
+interface Step {
+  readonly name: "long" | "short";
+  readonly age: Age;
+  /** Removes what has expired. `time` is the time from which `age` was counted back. */
+  readonly expire: (expiry: Expiry, time: Date) => Promise<void>;
+}
+
 /** Removes expired events at startup, and then whenever another UTC day has expired or the rule has changed. */
 export function retentionTask({ db, store, events, telemetry, log, retention }: RetentionOptions): Task {
-  /** The UTC day and the rule of the last run that left nothing to do. */
-  let done: { readonly day: number; readonly rule: RetentionRule } | undefined;
-  const isDone = (time: Date, rule: RetentionRule): boolean =>
-    isDeepStrictEqual(done, { day: dayOf(time), rule });
+  /** For each kind of work, the UTC day and the rule of its last run that left nothing to do. */
+  const done = new Map<Step["name"] | "release", { readonly day: number; readonly rule: RetentionRule }>();
 
   /** A retention of under four months is a promise to delete, so it must hold while no events arrive. */
   async function timeToCountFrom(clock: Date, age: Age): Promise<Date> {
@@ -61,45 +67,74 @@ export function retentionTask({ db, store, events, telemetry, log, retention }: 
     return new Date(Math.min(clock.getTime(), Number((await databaseTime(db.pool)) / 1_000n)));
   }
 
+  function* stepsOf({ age, drop, short }: RetentionRule, { logMs }: Retention): Generator<Step> {
+    if (age !== undefined)
+      yield {
+        name: "long",
+        age,
+        async expire(expiry, time) {
+          const cutoff = expiry.cutoff.getTime();
+          const loggedSince = Math.max(0, time.getTime() - (await logMs()) - SEGMENT_MS);
+          const deleted = await deleteDuplicates(db, new Date(Math.min(cutoff, loggedSince)), expiry.signal);
+          telemetry.count("weir.store.retention.duplicates", {}, deleted);
+          await recordExpiredTime(db.pool, periodOfSize(cutoff, periodSize(age)).from, false);
+          await expireEvents(expiry, drop);
+        },
+      };
+    if (short !== undefined)
+      yield {
+        name: "short",
+        age: { months: 0, days: short.days },
+        expire: (expiry) => expireShortEvents(expiry, short.sources),
+      };
+  }
+
+  async function runStep(
+    { name, age, expire }: Step,
+    { rule, graceMs, logStarts }: Retention & { readonly rule: RetentionRule },
+    clock: Date,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const time = await timeToCountFrom(clock, age);
+    const run = { day: dayOf(time), rule };
+    if (isDeepStrictEqual(done.get(name), run)) return;
+    if (clock.getTime() - time.getTime() > 30 * DAY_MS) {
+      log.warn(
+        "This worker's clock is ahead of PostgreSQL's clock or of the newest event, so retention uses the earlier time",
+        { clock, time },
+      );
+    }
+    const cutoff = subtractAge(time, age);
+    const times = { now: clock.getTime(), ageMs: time.getTime() - cutoff.getTime(), graceMs };
+    let hasWaited = false;
+    const wait = async (period: ExpiredPeriod): Promise<boolean> => {
+      const isWaiting = await mustWait(events, period, times);
+      if (isWaiting) hasWaited = true;
+      return isWaiting;
+    };
+    await expire({ db, store, events, cutoff, mustWait: wait, log: await logStarts(), signal }, time);
+    if (!hasWaited) done.set(name, run);
+  }
+
   return {
     name: "retention",
     everyMs: CHECK_MS,
     async run(clock, signal) {
       const rule = (await retention?.readRule()) ?? KEEP_FOREVER;
-      const { age, drop } = rule;
-      if (retention === undefined || age === undefined) {
+      if (retention === undefined || (rule.age === undefined && rule.short === undefined)) {
         // An earlier setting may have left kept events behind.
-        if (!isDone(clock, rule)) await pruneKeptEvents(db, signal);
-        done = { day: dayOf(clock), rule };
+        const run = { day: dayOf(clock), rule };
+        if (!isDeepStrictEqual(done.get("release"), run)) await pruneKeptEvents(db, signal);
+        done.set("release", run);
         return;
       }
-      const time = await timeToCountFrom(clock, age);
-      if (isDone(time, rule)) return;
-      if (clock.getTime() - time.getTime() > 30 * DAY_MS) {
-        log.warn(
-          "This worker's clock is ahead of PostgreSQL's clock or of the newest event, so retention uses the earlier time",
-          { clock, time },
+      // A month that cannot be removed must not keep the short retention from freeing space.
+      const failures: unknown[] = [];
+      for (const step of stepsOf(rule, retention))
+        await runStep(step, { ...retention, rule }, clock, signal).catch((error: unknown) =>
+          failures.push(error),
         );
-      }
-      const cutoff = subtractAge(time, age);
-      const loggedSince = Math.max(0, time.getTime() - (await retention.logMs()) - SEGMENT_MS);
-      const deleted = await deleteDuplicates(db, new Date(Math.min(cutoff.getTime(), loggedSince)), signal);
-      telemetry.count("weir.store.retention.duplicates", {}, deleted);
-      const times = {
-        now: clock.getTime(),
-        ageMs: time.getTime() - cutoff.getTime(),
-        graceMs: retention.graceMs,
-      };
-      let hasWaited = false;
-      const wait = async (period: TimeSpan): Promise<boolean> => {
-        const isWaiting = await mustWait(events, period, times);
-        if (isWaiting) hasWaited = true;
-        return isWaiting;
-      };
-      const starts = await retention.logStarts();
-      await recordExpiredTime(db.pool, periodOfSize(cutoff.getTime(), periodSize(age)).from, false);
-      await expireEvents({ db, store, events, cutoff, mustWait: wait, drop, log: starts, signal });
-      if (!hasWaited) done = { day: dayOf(time), rule };
+      if (failures.length > 0) throw failures[0];
     },
   };
 }

@@ -133,6 +133,7 @@ export interface Newest {
 
 /** The result of {@link StoredLog.retained}. */
 export interface Retained {
+  /** Whether a whole period with events was removed. What the short retention removes does not count. */
   readonly hasRemovedEvents: boolean;
   /** The start of the earliest period that is kept, in milliseconds since 1970, if it is known. */
   readonly since: number | undefined;

@@ -23,7 +23,7 @@ export interface StoreMaintenance<Tx> {
    */
   listOffsets(
     tx: Tx,
-    period: TimeSpan,
+    period: ExpiredPeriod,
     range: PartitionRange,
     limit: number,
   ): Promise<readonly OffsetRange[]>;
@@ -37,7 +37,7 @@ export interface StoreMaintenance<Tx> {
   /** Measures the periods that have events, oldest first, without their short parts. Absent if they take no space in the database. */
   readonly measurePeriods?: () => Promise<readonly SizedPeriod[]>;
   /** Absent if the store has no short retention. */
-  readonly short?: ShortMaintenance;
+  readonly short?: ShortMaintenance<Tx>;
   /** Run by the maintain role, before its own tasks. */
   readonly tasks: readonly Task[];
   /** Run by the maintain role, beside the tasks. */
@@ -46,8 +46,23 @@ export interface StoreMaintenance<Tx> {
   readonly indexing: Job;
 }
 
-/** The work of the short retention. */
-export interface ShortMaintenance {
+/** The events that one removal takes. */
+export interface ExpiredPeriod extends TimeSpan {
+  /** Patterns for their sources. Default: all sources. Only a store with a short retention is given any. */
+  readonly sources?: readonly string[];
+}
+
+/** A day, or some of one, in the short parts of some patterns. */
+export type ShortPeriod = Required<ExpiredPeriod>;
+
+/** The work of the short retention. `sources` are the patterns of a rule, which covers a short part if one of them matches all of its sources. */
+export interface ShortMaintenance<Tx> {
+  /** Lists the periods of the covered parts whose day ends at or before a time, oldest first. */
+  listExpired(sources: readonly string[], cutoff: Date): Promise<readonly ShortPeriod[]>;
+  /** Like {@link StoreMaintenance.remove}. It always frees the space, and records what has expired from each part. */
+  remove(period: ShortPeriod, preserve: Removal<Tx>["preserve"], signal: AbortSignal): Promise<void>;
+  /** Deletes the keys and finished deliveries of the removed events, and the covered parts that have expired whole. */
+  cleanUp(sources: readonly string[], cutoff: Date, signal: AbortSignal): Promise<void>;
   /** Measures the days of the short parts that have events, oldest first, whether or not a rule still covers them. */
   measureDays(): Promise<readonly SizedShortDay[]>;
 }

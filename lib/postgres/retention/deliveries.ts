@@ -1,11 +1,13 @@
 import { clampMillis } from "#core/encoding/timestamp.ts";
-import { type TimeSpan } from "#core/store/periods.ts";
+import { type ExpiredPeriod } from "#core/store/maintenance.ts";
 import { type EventRef } from "#core/store/steps.ts";
+import { type EventJoin } from "#core/store/writer.ts";
 
 import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
 import { microsSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
+import { sourceMatches } from "./sources.ts";
 
 // Each statement examines one page of deliveries, however few of them it is looking for.
 
@@ -36,12 +38,13 @@ const BY_ID = `page as materialized (
   select * from delivery.delivery where id > ($1::text[])[1]::int8 order by id limit ${PAGE_ROWS}
 ), last as (select array[max(id)::text] as cursor from page having count(*) = ${PAGE_ROWS})`;
 
-const needed = (page: string): string => `
+const needed = (page: string, sources: ExpiredPeriod["sources"]): string => `
 with ${page}
 select cursor, event.* from (select (table last) as cursor) as next left join (
   select ${microsSql("occurred_at")} as micros, source, event_id, max(data_size) as data_size
   from page join delivery.subscription on key = subscription
   where page.${IS_OPEN} and deleted_at is null and occurred_at < $2::timestamptz and occurred_at >= $3::timestamptz
+    and ${sourceMatches(sources)}
   group by occurred_at, source, event_id
 ) as event on true`;
 
@@ -56,11 +59,11 @@ interface NeededRow {
 /** Finds, in one page of deliveries, the events of a period whose delivery is unfinished or has failed. */
 export async function findNeeded(
   tx: Tx,
-  { from, before }: TimeSpan,
+  { from, before, sources }: ExpiredPeriod,
   after: DeliveryCursor,
 ): Promise<{ readonly events: readonly EventRef[]; readonly next: DeliveryCursor | undefined }> {
   const { rows } = await tx.query<NeededRow>({
-    text: needed(after.by === "id" ? BY_ID : BY_EVENT),
+    text: needed(after.by === "id" ? BY_ID : BY_EVENT, sources),
     values: [after.key, new Date(before), new Date(from)],
   });
   const { cursor } = rows[0]!;
@@ -73,11 +76,11 @@ export async function findNeeded(
 }
 
 // The queue lock is not needed: a retry that has locked the row wins, and one that comes later finds no delivery.
-const PURGE = `
+const purge = (condition: string): string => `
 with ${BY_EVENT}, purged as (
   delete from delivery.delivery where id = any(array(
     select id from delivery.delivery
-    where id = any(array(select id from page where $3::int8 is null or id <= $3)) and not ${IS_OPEN} for update skip locked))
+    where id = any(array(select id from page where ${condition})) and not ${IS_OPEN} for update skip locked))
   returning id
 ), attempts as (delete from delivery.attempt where delivery = any(array(table purged)))
 table last`;
@@ -106,16 +109,40 @@ export async function purgeFinished(
   { from, before, lastId }: Purge,
   signal: AbortSignal,
 ): Promise<void> {
+  const condition = lastId === undefined ? "true" : `id <= ${BigInt(lastId)}`;
+  await purgePages(db, { from, before }, condition, signal);
+  const range = [from ?? "-infinity", encodeTimestamptz(before)];
+  for (let count = PAGE_ROWS; count === PAGE_ROWS && !signal.aborted;)
+    count = (await db.pool.query(PURGE_UNSUCCESSFUL, range)).rowCount ?? 0;
+}
+
+/**
+ * Deletes the delivered, coalesced and cancelled deliveries of some sources' events before a time, if the store no longer
+ * has those events.
+ */
+export async function purgeRemoved(
+  db: Database,
+  events: EventJoin,
+  { sources, before }: { readonly sources: readonly string[]; readonly before: Date },
+  signal: AbortSignal,
+): Promise<void> {
+  const stored = events.byKey({ time: "page.occurred_at", source: "page.source", id: "page.event_id" });
+  const condition = `${sourceMatches(sources)} and not exists (${stored} offset 0)`;
+  await purgePages(db, { before: BigInt(before.getTime()) * 1_000n }, condition, signal);
+}
+
+async function purgePages(
+  db: Database,
+  { from, before }: { readonly from?: Date | undefined; readonly before: bigint },
+  condition: string,
+  signal: AbortSignal,
+): Promise<void> {
   for (let { key } = fromTime(from?.getTime() ?? -Infinity); !signal.aborted;) {
-    const { rows } = await db.pool.query<{ cursor: readonly string[] }>(PURGE, [
+    const { rows } = await db.pool.query<{ cursor: readonly string[] }>(purge(condition), [
       key,
       encodeTimestamptz(before),
-      lastId ?? null,
     ]);
     if (rows[0] === undefined) break;
     key = rows[0].cursor;
   }
-  const range = [from ?? "-infinity", encodeTimestamptz(before)];
-  for (let count = PAGE_ROWS; count === PAGE_ROWS && !signal.aborted;)
-    count = (await db.pool.query(PURGE_UNSUCCESSFUL, range)).rowCount ?? 0;
 }

@@ -60,6 +60,24 @@ export function findShortPart(
   );
 }
 
+/** Records a new part, and returns its id. */
+export async function insertShortPart(tx: Tx, pattern: string, { from, before }: TimeSpan): Promise<number> {
+  const { rows } = await tx.query<{ id: number }>({
+    text: "insert into consumer.short_part (pattern, starts, ends) values ($1, $2, $3) returning id",
+    values: [pattern, new Date(from), new Date(before)],
+  });
+  return rows[0]!.id;
+}
+
+/** Ends a part early, but not before the end of what has expired from it. A part that then has no time is forgotten. */
+export async function endShortPart(tx: Tx, id: number, end: number): Promise<void> {
+  await tx.query({
+    text: "update consumer.short_part set ends = greatest($2, expired_before) where id = $1",
+    values: [id, new Date(end)],
+  });
+  await tx.query({ text: "delete from consumer.short_part where id = $1 and ends <= starts", values: [id] });
+}
+
 const RECORD = `
 update consumer.short_part set expired_before = greatest(expired_before, $2::timestamptz),
   removed_before = greatest(removed_before, case when cardinality($3::text[]) > 0 then $2::timestamptz end),

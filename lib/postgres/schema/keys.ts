@@ -8,6 +8,10 @@ export function eventHash({ source, id }: Pick<CloudEvent, "source" | "id">): st
   return digest(source, id);
 }
 
+/** SQL: {@link eventHash} of the columns `source` and `id`, as a uuid. */
+export const EVENT_HASH_SQL =
+  "encode(substr(sha256(convert_to(source, 'UTF8') || decode('00', 'hex') || convert_to(id, 'UTF8')), 1, 16), 'hex')::uuid";
+
 /** The value of `order_key`. A collision only makes two keys wait for each other. */
 export function orderKey(event: CloudEvent): bigint {
   return hash("sha256", partitionKey(event), "buffer").readBigInt64BE();

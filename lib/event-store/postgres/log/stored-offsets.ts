@@ -4,13 +4,14 @@ import {
   type RecordReference,
   type StoredOffsets,
 } from "#core/store/log.ts";
-import { type TimeSpan } from "#core/store/periods.ts";
+import { type ExpiredPeriod } from "#core/store/maintenance.ts";
 import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { toOffsetRange } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { logStartTimes } from "#postgres/log/resets.ts";
+import { sourceMatches } from "#postgres/retention/sources.ts";
 
 import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 
@@ -84,11 +85,11 @@ export async function seekCommitted(tx: Tx, { topic, partition, from, to }: Part
   return BigInt(rows[0]?.offset ?? to);
 }
 
-const LIST_OFFSETS = `
+const listOffsetsOf = ({ sources }: ExpiredPeriod): string => `
 select lower(span) as from, upper(span) as to from unnest((
   select range_agg(int8range("offset", "offset", '[]')) from (
     select "offset" from ${IN_RANGE} and stored_at >= $5::timestamptz
-      and occurred_at >= $6 and occurred_at < $7
+      and occurred_at >= $6 and occurred_at < $7 and ${sourceMatches(sources)}
     order by "offset" limit $8
   ) as stored
 )) as span order by span`;
@@ -96,12 +97,12 @@ select lower(span) as from, upper(span) as to from unnest((
 /** Implements `StoreMaintenance.listOffsets`. */
 export async function listOffsets(
   tx: Tx,
-  period: TimeSpan,
+  period: ExpiredPeriod,
   { topic, partition, from, to, logSince }: PartitionRange,
   limit: number,
 ): Promise<readonly OffsetRange[]> {
   const { rows } = await tx.query<{ from: string; to: string }>({
-    text: LIST_OFFSETS,
+    text: listOffsetsOf(period),
     values: [topic, partition, from, to, logSince, new Date(period.from), new Date(period.before), limit],
   });
   return rows.map(toOffsetRange);

@@ -17,10 +17,10 @@ import {
 } from "../partitions/partitions.ts";
 import { deleteTimelessKeys, removePartition, safeRetentionTime } from "../partitions/retention.ts";
 import { measurePartitions } from "../partitions/usage.ts";
-import { measureShortDays } from "../short/catalog.ts";
 import { createHistoryPartitions, type HistoryOptions } from "./history.ts";
 import { createIndexTerms } from "./merge-terms.ts";
 import { createRollUp, type RollUpOptions } from "./roll-up.ts";
+import { createShortRetention } from "./short-retention.ts";
 
 /** Options for {@link createStoreMaintenance}. `intervalMs` is that of the rollups. */
 export interface MaintenanceOptions extends RollUpOptions, Omit<HistoryOptions, "now"> {
@@ -43,6 +43,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
     log: options.log.scope("partitions"),
   });
   const rollUp = createRollUp({ ...options, log });
+  const short = createShortRetention({ db, telemetry, log, readRetention });
   let seen: Readonly<Record<"defaultRows" | "ahead" | "detached", number>> | undefined;
 
   async function count(time: Date): Promise<void> {
@@ -67,7 +68,8 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
 
   async function endEarly(time: Date): Promise<void> {
     const isMoving = (await readMove(db.pool)) !== undefined;
-    await endPartitionEarly(db, time, log, isMoving ? undefined : (await readRetention()).age);
+    const age = isMoving ? undefined : (await readRetention()).age;
+    await endPartitionEarly(db, time, log, age, await short.needsNewPartition(time));
   }
 
   return {
@@ -84,7 +86,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
     },
     listOffsets,
     measurePeriods: () => measurePartitions(db),
-    short: { measureDays: () => measureShortDays(db) },
+    short,
     async remove(period, removal, signal) {
       const removed = await removePartition(db, period, removal);
       if (removed === undefined) return;
@@ -101,6 +103,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
         deadline: async (time) => (await endOfPartitions(db, time)) - DAY_MS,
       },
       { name: "ending a partition early", everyMs: HOUR_MS, run: endEarly },
+      ...short.tasks,
       { name: "emptying the default partition", everyMs: 0, run: history.sweep },
       { name: "counting rows", everyMs: 0, run: count },
     ],

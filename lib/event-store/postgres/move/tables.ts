@@ -2,6 +2,8 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { USES_POSTGRES } from "../../installation.ts";
+import { leavesOf } from "../partitions/catalog.ts";
+import { listAttachedParts } from "../short/catalog.ts";
 
 /** The size of the store's events. */
 export interface TableSize {
@@ -16,9 +18,14 @@ export async function measureEvents(db: Database): Promise<TableSize> {
   const { rows } = await db.pool.query<TableSize>(
     `select greatest(sum(greatest(reltuples, 0)), (select count(*) from (select from ${table} limit 100000) as few))::float8 as events,
       (sum(pg_total_relation_size(oid)) + pg_total_relation_size('events.row_group'))::float8 as bytes
-    from pg_inherits join pg_class on oid = inhrelid where inhparent = '${table}'::regclass`,
+    from ${leavesOf(`'${table}'::regclass`)}`,
   );
   return rows[0]!;
+}
+
+/** Whether the workers prepare short parts for the time ahead, which they do for as long as the short retention is set. */
+export async function usesShortRetention(db: Database): Promise<boolean> {
+  return (await listAttachedParts(db.pool)).some(({ from }) => from > Date.now());
 }
 
 /** Keeps every version of Weir from removing a partition, because each raises the log floor when it does. */

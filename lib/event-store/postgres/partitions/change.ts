@@ -54,3 +54,11 @@ export async function waitingLonger<T>(tx: Tx, work: () => Promise<T>): Promise<
   await tx.query({ text: BRIEF_LOCKS });
   return result;
 }
+
+/**
+ * Within {@link changePartitions}, keeps every reader and writer of events out until the transaction ends. A query lists the
+ * tables before it locks them, so locking only those that change would let it miss rows that move between them.
+ */
+export async function lockEvents(tx: Tx): Promise<void> {
+  await tx.query({ text: "lock table only events.event in access exclusive mode" });
+}

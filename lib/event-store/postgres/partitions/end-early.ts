@@ -1,12 +1,14 @@
 import { type Age } from "#core/store/age.ts";
-import { periodAt, periodsIn, preparedSpan } from "#core/store/periods.ts";
+import { periodAt, periodOfSize, periodsIn, preparedSpan, uncovered } from "#core/store/periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 
+import { endPartsAt } from "../short/catalog.ts";
 import { listPartitions, PARTITIONS, unusedName } from "./catalog.ts";
-import { changePartitions, waitingLonger } from "./change.ts";
-import { createPartitions, toInstant } from "./partitions.ts";
+import { changePartitions, lockEvents, waitingLonger } from "./change.ts";
+import { createPartitions } from "./partitions.ts";
+import { attachTable, timeIsIn } from "./tables.ts";
 
 // Attaching a table with new bounds reads all of it while storing waits, unless a constraint proves the bounds. A
 // constraint can be validated while storing continues. Meanwhile an event beyond the new end would have to wait, so the
@@ -23,6 +25,7 @@ const BLOCKING_MS = 1_000;
  * not granted, or the partition cannot be read within the statement timeout, it logs that and changes nothing. Safe to
  * call from several processes at once, and cleans up after one that was killed.
  *
+ * @param asSoonAsPossible ends it with the first day that it can, whatever the retention.
  * @throws if the constraint could not be removed. Call it again soon.
  */
 export async function endPartitionEarly(
@@ -30,9 +33,11 @@ export async function endPartitionEarly(
   now: Date,
   log: Logger,
   retention?: Age,
+  asSoonAsPossible = false,
 ): Promise<void> {
   try {
-    const partition = retention && (await shorten(db, now.getTime(), retention));
+    const mayEnd = retention !== undefined || asSoonAsPossible;
+    const partition = mayEnd ? await shorten(db, now.getTime(), retention, asSoonAsPossible) : undefined;
     if (partition !== undefined) log.info("Table partition ended early", { partition });
   } catch (error) {
     log.warn("The current table partition could not be ended early, which will be retried", { error });
@@ -47,33 +52,45 @@ export async function endPartitionEarly(
 }
 
 /** Returns the partition's new name, or undefined if it ends soon enough. */
-async function shorten(db: Database, now: number, retention: Age): Promise<string | undefined> {
+async function shorten(
+  db: Database,
+  now: number,
+  retention: Age | undefined,
+  asSoonAsPossible: boolean,
+): Promise<string | undefined> {
   const old = (await listPartitions(db.pool)).find(({ from, before }) => from <= now && now < before);
   if (old === undefined) return undefined;
   const table = `events.${old.name}`;
   const { rows } = await db.pool.query<{ max: Date | null }>(`select max(occurred_at) from ${table}`);
-  const end = periodAt(Math.max(now + DAY_MS, rows[0]!.max?.getTime() ?? now), retention, now).before;
+  const last = Math.max(now + DAY_MS, rows[0]!.max?.getTime() ?? now);
+  const end = (asSoonAsPossible ? periodOfSize(last, "day") : periodAt(last, retention, now)).before;
   if (end >= old.before) return undefined;
-  const [from, to] = [toInstant(old.from), toInstant(end)];
+  const span = { from: old.from, before: end };
   const rest = { from: end, before: Math.min(old.before, preparedSpan(retention, now).before) };
-  const bounds = `occurred_at >= '${from}' and occurred_at < '${to}'`;
   await changePartitions(db, async (tx) => {
     // Replacing another worker's constraint would undo its validation.
     if ((await listConstrained(tx)).includes(old.name)) return;
     await reserve(tx, old.name);
-    await tx.query({ text: `alter table ${table} add constraint ${CONSTRAINT} check (${bounds}) not valid` });
+    await tx.query({
+      text: `alter table ${table} add constraint ${CONSTRAINT} check (${timeIsIn(span)}) not valid`,
+    });
   });
   await db.pool.query(`alter table ${table} validate constraint ${CONSTRAINT}`);
   return changePartitions(db, async (tx) => {
-    const name = await unusedName(tx, { from: old.from, before: end });
+    const name = await unusedName(tx, span);
     await reserve(tx, old.name);
+    await lockEvents(tx);
+    await endPartsAt(tx, old.name, end);
     await tx.query({
-      text: `alter table events.event detach partition ${table};
-        alter table ${table} rename to ${name};
-        alter table events.event attach partition events.${name} for values from ('${from}') to ('${to}');
-        alter table events.${name} ${DROP_CONSTRAINT}`,
+      text: `alter table events.event detach partition ${table}; alter table ${table} rename to ${name}`,
     });
-    await createPartitions(tx, periodsIn(rest, retention, now));
+    await attachTable(tx, "event", name, span);
+    await tx.query({ text: `alter table events.${name} ${DROP_CONSTRAINT}` });
+    const existing = await listPartitions(tx);
+    await createPartitions(
+      tx,
+      periodsIn(rest, retention, now).flatMap((period) => uncovered(period, existing)),
+    );
     return name;
   });
 }

@@ -1,11 +1,13 @@
+import { covers } from "#core/retention/sources.ts";
 import { type SizedShortDay } from "#core/store/maintenance.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { millisSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { type Tx } from "#postgres/db/tx.ts";
+import { endShortPart } from "#postgres/retention/short-parts.ts";
 
-import { PARTITIONS } from "../partitions/catalog.ts";
+import { dateOf, PARTITIONS } from "../partitions/catalog.ts";
 
 // With a short retention for /api and /devices/*, a table partition is divided by source, and each short part by day:
 //
@@ -47,9 +49,58 @@ select id, pattern, partition, ${millisSql("starts")} as from, ${millisSql("ends
   array(select ${millisSql("day")} from ${TABLES_OF_PART} where day is not null order by day) as days
 from ${PARTS} order by starts, id`;
 
-/** Lists the attached parts, oldest first. */
-export async function listAttachedParts(db: Pick<Tx, "query">): Promise<readonly AttachedPart[]> {
-  return (await db.query<AttachedPart>({ name: "short.parts", text: LIST })).rows;
+/**
+ * Lists the attached parts, oldest first.
+ *
+ * @param coveredBy Lists only the parts all of whose sources match one of these patterns. Default: every part.
+ */
+export async function listAttachedParts(
+  db: Pick<Tx, "query">,
+  coveredBy?: readonly string[],
+): Promise<readonly AttachedPart[]> {
+  const { rows } = await db.query<AttachedPart>({ name: "short.parts", text: LIST });
+  return rows.filter(({ pattern }) => coveredBy?.some((each) => covers(each, pattern)) ?? true);
+}
+
+/** The name of a part's table, without the schema. Like the next two, it is safe to interpolate into SQL. */
+export function partTable({ id }: Pick<AttachedPart, "id">): string {
+  return `event_short_${id}`;
+}
+
+/** The name of a part's late table. */
+export function lateTable(part: Pick<AttachedPart, "id">): string {
+  return `${partTable(part)}_late`;
+}
+
+/** The name of a part's table for the day of a time. */
+export function dayTable(part: Pick<AttachedPart, "id">, time: number): string {
+  return `${partTable(part)}_${dateOf(time)}`;
+}
+
+const TABLES = `select id, leaf.oid::int8::text as table from ${PARTS}, lateral ${TABLES_OF_PART}`;
+
+/** Maps the `tableoid` of each row in a short part to the part's id. It knows the rows that were stored before the call. */
+export async function mapTablesToParts(tx: Tx): Promise<ReadonlyMap<string, number>> {
+  const { rows } = await tx.query<{ id: number; table: string }>({ name: "short.tables", text: TABLES });
+  return new Map(rows.map(({ table, id }) => [table, id]));
+}
+
+/**
+ * Ends the parts of a partition at a time, and drops their day tables from then on. `tx` must keep storing out.
+ *
+ * @throws if one of those tables has an event.
+ */
+export async function endPartsAt(tx: Tx, partition: string, end: number): Promise<void> {
+  for (const part of await listAttachedParts(tx)) {
+    if (part.partition !== partition) continue;
+    for (const day of part.days.filter((each) => each >= end)) {
+      const table = `events.${dayTable(part, day)}`;
+      if ((await tx.query({ text: `select from ${table} limit 1` })).rowCount === 1)
+        throw new Error(`The table partition cannot end yet, because ${table} has events.`);
+      await tx.query({ text: `drop table ${table}` });
+    }
+    await endShortPart(tx, part.id, end);
+  }
 }
 
 const MEASURE = `

@@ -21,11 +21,16 @@ export interface ConnectionFacts {
   readonly minor: number;
   readonly encoding: string;
   readonly synchronousCommit: string;
-  /** How many partitions each partitioned table has, by its name with the schema. */
+  /** How many partitions each partitioned table has at all levels, by its name with the schema. */
   readonly partitions: Readonly<Record<string, number>>;
 }
 
 const READ_FACTS = `
+with recursive tree (partrelid, child) as (
+  select partrelid, inhrelid from pg_catalog.pg_partitioned_table join pg_catalog.pg_inherits on inhparent = partrelid
+  union all
+  select partrelid, inhrelid from tree join pg_catalog.pg_inherits on inhparent = child
+)
 select pg_catalog.pg_backend_pid() as pid, pg_catalog.current_setting('server_version_num')::int / 10000 as version,
   pg_catalog.current_setting('server_version_num')::int % 10000 as minor,
   pg_catalog.concat(pg_catalog.current_database(), ' ', extract(epoch from pg_catalog.pg_postmaster_start_time())) as instance,
@@ -33,7 +38,7 @@ select pg_catalog.pg_backend_pid() as pid, pg_catalog.current_setting('server_ve
   pg_catalog.current_setting('synchronous_commit') as "synchronousCommit",
   (select coalesce(pg_catalog.json_object_agg(name, count), '{}') from (
     select (pg_catalog.pg_identify_object('pg_catalog.pg_class'::pg_catalog.regclass, partrelid, 0)).identity as name, pg_catalog.count(*)
-    from pg_catalog.pg_partitioned_table join pg_catalog.pg_inherits on inhparent = partrelid group by partrelid
+    from tree group by partrelid
   ) as tables) as partitions`;
 
 type Facts = Omit<ConnectionFacts, "pooling">;

@@ -1,0 +1,103 @@
+import { type ReadRetention } from "#core/retention/rule.ts";
+import { type ShortMaintenance, type Task } from "#core/store/maintenance.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+import { findOlderProcesses, listProcesses } from "#postgres/db/version-gate.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type Telemetry } from "#runtime/telemetry.ts";
+
+import { readMove } from "../../opensearch/catalog/move.ts";
+import { analyzeDivided } from "../short/analyze.ts";
+import { measureShortDays } from "../short/catalog.ts";
+import { cleanUp } from "../short/cleanup.ts";
+import { listExpiredDays, removeShortPeriod } from "../short/expire.ts";
+import { createDays, dropExpiredParts, listOutdated, replacePartition } from "../short/layout.ts";
+
+/** Options for {@link createShortRetention}. */
+export interface ShortRetentionOptions {
+  readonly db: Database;
+  readonly telemetry: Telemetry;
+  readonly log: Logger;
+  readonly readRetention: ReadRetention;
+}
+
+/** The store's side of the short retention. */
+export interface StoreShortRetention extends ShortMaintenance<Tx> {
+  /** Keep the tables in line with the rule in force. They run without a rule too, because an earlier one may have left tables. */
+  readonly tasks: readonly Task[];
+  /** Whether the current partition must end early, because it has events and lacks a short part of the rule in force. */
+  needsNewPartition(now: Date): Promise<boolean>;
+}
+
+/** See {@link StoreShortRetention}. */
+export function createShortRetention({
+  db,
+  telemetry,
+  log,
+  readRetention,
+}: ShortRetentionOptions): StoreShortRetention {
+  const isMoving = async (): Promise<boolean> => (await readMove(db.pool)) !== undefined;
+  const warnings = new Map<string, string>();
+
+  /** Warns when the list changes, because the tasks run every minute. */
+  function warnAbout(message: string, names: readonly string[]): void {
+    const which = listProcesses(names);
+    if (names.length > 0 && warnings.get(message) !== which) log.warn(message, { which });
+    warnings.set(message, which);
+  }
+
+  /** The first short part raises the minimum version, which would stop the processes of an upgrade that is under way. */
+  async function canDivide(): Promise<boolean> {
+    const older = await findOlderProcesses(db.pool);
+    warnAbout("The short retention begins when the processes of older releases have stopped", older);
+    return older.length === 0 && !(await isMoving());
+  }
+
+  async function prepare(time: Date): Promise<void> {
+    const { short: rule } = await readRetention();
+    const now = time.getTime();
+    const replaceable = (await listOutdated(db, rule?.sources ?? [], now)).filter(
+      ({ hasEvents }) => !hasEvents,
+    );
+    if (replaceable.length > 0 && (await canDivide()))
+      for (const partition of replaceable)
+        if (await replacePartition(db, partition, rule, now))
+          log.info("Table partition replaced", {
+            partition: partition.name,
+            shortSources: rule?.sources.join(",") ?? "",
+          });
+    if (rule === undefined) return;
+    const skipped = await createDays(db, rule, now);
+    warnAbout(
+      "Some days of the short retention have no table of their own, so they will expire more slowly",
+      skipped,
+    );
+  }
+
+  return {
+    tasks: [
+      { name: "preparing the short retention", everyMs: 0, run: prepare },
+      { name: "analyzing partitions", everyMs: 0, run: () => analyzeDivided(db) },
+    ],
+    async needsNewPartition(time) {
+      const { short: rule } = await readRetention();
+      const [first] = await listOutdated(db, rule?.sources ?? [], time.getTime());
+      const isCurrent = first !== undefined && first.from <= time.getTime();
+      return isCurrent && first.lacksPart && first.hasEvents && (await canDivide());
+    },
+    measureDays: () => measureShortDays(db),
+    listExpired: async (sources, cutoff) =>
+      (await isMoving()) ? [] : listExpiredDays(db, sources, cutoff.getTime()),
+    async remove(period, preserve, signal) {
+      if (!(await removeShortPeriod(db, period, preserve, signal))) return;
+      const before = new Date(period.before);
+      log.info("The short retention removed events", { sources: period.sources.join(","), before });
+      telemetry.count("weir.store.retention.partitions", { outcome: "dropped" });
+    },
+    async cleanUp(sources, cutoff, signal) {
+      if (await isMoving()) return;
+      await cleanUp(db, sources, cutoff, signal);
+      await dropExpiredParts(db, sources, cutoff.getTime());
+    },
+  };
+}

@@ -1,0 +1,74 @@
+import { type TimeSpan } from "#core/store/periods.ts";
+import { millisSql } from "#postgres/db/encoding/columns.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { purgeRemoved } from "#postgres/retention/deliveries.ts";
+import { EVENT_HASH_SQL } from "#postgres/schema/keys.ts";
+
+import { JOIN } from "../fetch.ts";
+import { mergeSmallGroups } from "../search/row-groups/merge.ts";
+
+// Events of other sources share their times with the removed ones, so each row here is checked against the stored events.
+
+const DAY_MS = 86_400_000;
+const PAGE_ROWS = 10_000;
+
+/** A table whose rows belong to events, with the SQL for what names a row's event at its time: the id or the hash. */
+interface EventRows {
+  readonly table: string;
+  readonly name: string;
+}
+
+const KEYS: EventRows = { table: "events.timeless_key", name: "coalesce(event_id, event_hash::text)" };
+const UNSUCCESSFUL: EventRows = { table: "delivery.unsuccessful", name: "event_hash::text" };
+
+/**
+ * Deletes what the short retention has left behind before `cutoff`: finished deliveries, the records of unsuccessful ones,
+ * and keys. It also merges the row groups that remain of each day. The next call continues one that was interrupted.
+ */
+export async function cleanUp(
+  db: Database,
+  sources: readonly string[],
+  cutoff: Date,
+  signal: AbortSignal,
+): Promise<void> {
+  await purgeRemoved(db, JOIN, { sources, before: cutoff }, signal);
+  await deleteWithoutEvent(db, UNSUCCESSFUL, { from: -Infinity, before: cutoff.getTime() }, signal);
+  const { rows } = await db.pool.query<{ day: Date; version: string }>(
+    "select day, xmin as version from events.short_cleanup order by day",
+  );
+  for (const { day, version } of rows) {
+    await deleteWithoutEvent(db, KEYS, { from: day.getTime(), before: day.getTime() + DAY_MS }, signal);
+    await mergeSmallGroups(db, day, signal);
+    // If more of the day was removed meanwhile, the row has a new version and stays.
+    await db.pool.query("delete from events.short_cleanup where day = $1 and xmin = $2", [day, version]);
+  }
+}
+
+/** Deletes the rows in a span whose event is not stored, a page at a time. */
+async function deleteWithoutEvent(
+  db: Database,
+  { table, name }: EventRows,
+  span: TimeSpan,
+  signal: AbortSignal,
+): Promise<void> {
+  const inRange = "occurred_at >= $1::timestamptz and occurred_at < $2::timestamptz";
+  const findLast = `select ${millisSql("max(occurred_at)")} as time
+    from (select occurred_at from ${table} where ${inRange} order by occurred_at limit ${PAGE_ROWS}) as page`;
+  // NOT IN hashes the stored events once, whatever the planner estimates.
+  const remove = `
+    delete from ${table} where ctid = any(array(
+      select ctid from ${table} where ${inRange} and (occurred_at, ${name} collate "C") not in (
+        select occurred_at, unnest(array[id, ${EVENT_HASH_SQL}::text]) from events.event
+        where ${inRange} and occurred_at = any(array(select distinct occurred_at from ${table} where ${inRange})))
+      for update skip locked))`;
+  let from: Date | string = span.from === -Infinity ? "-infinity" : new Date(span.from);
+  for (;;) {
+    signal.throwIfAborted();
+    const { rows } = await db.pool.query<{ time: number | null }>(findLast, [from, new Date(span.before)]);
+    const last: number | null = rows[0]!.time;
+    if (last === null) return;
+    const before = new Date(last + 1);
+    await db.pool.query(remove, [from, before]);
+    from = before;
+  }
+}

@@ -1,0 +1,146 @@
+import { onTestFinished } from "vitest";
+
+import { planAggregation } from "#core/aggregate/query.ts";
+import { describeGroup } from "#core/aggregate/result.ts";
+import { type StoredEvent } from "#core/event.ts";
+import { type RetentionRule } from "#core/retention/rule.ts";
+import { periodOfSize } from "#core/store/periods.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { sortedGroups } from "#core/testing/aggregation.ts";
+import { filterOf } from "#core/testing/event-sketch.ts";
+import { createEventStore, createStoreMaintenance } from "#event-store/postgres/index.ts";
+import { aggregateGroups } from "#event-store/postgres/search/row-groups/aggregate/aggregate.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { createTelemetry } from "#runtime/telemetry.ts";
+
+import { retentionTask } from "../../workers/retention/task.ts";
+import { createTestDatabase } from "../support/database.ts";
+import { silentLogger } from "../support/logger.ts";
+import { persistBatch } from "../support/persist.ts";
+import { type EventSketch, openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
+
+export const HOUR_MS = 3_600_000;
+export const DAY_MS = 86_400_000;
+
+/** The start of a month that ended over a month ago. Retention never trusts a clock that is ahead, so the tests' clocks are in the past. */
+export const MONTH: number = periodOfSize(Date.now() - 70 * DAY_MS, "month").from;
+
+/** Opens a migrated database that is dropped after the test. */
+export async function openTestDatabase(): Promise<Database> {
+  const database = await createTestDatabase();
+  const db = openDatabase(database.url);
+  onTestFinished(async () => {
+    await db[Symbol.asyncDispose]();
+    await database[Symbol.asyncDispose]();
+  });
+  return db;
+}
+
+/** A rule that keeps everything forever, except the events of some sources. */
+export function shortRule(days: number, ...sources: string[]): RetentionRule {
+  return { drop: false, short: { days, sources: sources.toSorted() } };
+}
+
+/** Options for {@link maintain}. */
+export interface MaintainOptions {
+  readonly graceMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+/** Does once what a worker with the maintain role does, with a rule in force and a clock. */
+export async function maintain(
+  db: Database,
+  rule: RetentionRule,
+  now: number,
+  { graceMs = 0, signal = new AbortController().signal }: MaintainOptions = {},
+): Promise<void> {
+  const readRule = async (): Promise<RetentionRule> => rule;
+  const common = { db, log: silentLogger, telemetry: createTelemetry(silentLogger) };
+  const store = createStoreMaintenance({
+    ...common,
+    readRetention: readRule,
+    timeBehindMs: 0,
+    maxPartitions: 100,
+  });
+  const retention = {
+    readRule,
+    graceMs,
+    logMs: async () => Infinity,
+    logStarts: async () => ({ topic: "", starts: new Map() }),
+  };
+  for (const task of [
+    ...store.tasks,
+    retentionTask({ ...common, store, events: createEventStore(db), retention }),
+  ]) {
+    signal.throwIfAborted();
+    await task.run(new Date(now), signal);
+  }
+}
+
+/** An event of a test. Its id is also its name in the test's expectations. */
+export type Sketch = Omit<Partial<EventSketch>, "time"> & {
+  readonly id: string;
+  readonly source: string;
+  readonly time: number;
+};
+
+/** Stores events after those that are there, as the persist role does. Each has the amount 1. */
+export async function append(db: Database, ...sketches: readonly Sketch[]): Promise<readonly StoredEvent[]> {
+  const { rows } = await db.pool.query<{ next: string }>(
+    "select coalesce(max(high_water), 0) as next from consumer.checkpoint",
+  );
+  const next = BigInt(rows[0]!.next);
+  const events = sketches.map(({ time, ...rest }, index) =>
+    sketchEvent({
+      offset: next + BigInt(index),
+      time: new Date(time).toISOString(),
+      acceptTime: time,
+      data: Buffer.from('{"amount": 1}'),
+      ...rest,
+    }),
+  );
+  const claim = await takeOver(db, { group: "persist", topic: "events", partition: 0, owner: "test" });
+  await persistBatch(db, claim, {
+    events,
+    deadLetters: [],
+    skips: [],
+    nextOffset: next + BigInt(events.length),
+  });
+  return events;
+}
+
+/** Noon on a day of {@link MONTH}. A later day is in the next month. */
+export function noonOf(day: number): number {
+  return MONTH + (day - 1) * DAY_MS + 12 * HOUR_MS;
+}
+
+/** The stored events of the tests, by id, each with the pattern of its short part, or null if it is in none. */
+export async function storedEvents(db: Database): Promise<ReadonlyMap<string, string | null>> {
+  const { rows } = await db.pool.query<{ id: string; pattern: string | null }>(
+    `select event.id, pattern from events.event left join consumer.short_part
+      on event.tableoid::regclass::text like 'events.event\\_short\\_' || short_part.id || '\\_%' where source like '/%' order by 1`,
+  );
+  return new Map(rows.map(({ id, pattern }) => [id, pattern]));
+}
+
+/** The number of the matching events of each source, with the sum of their `data.amount`, as the row groups give them. */
+export async function sumsFromGroups(
+  db: Database,
+  filter = "",
+): Promise<Record<string, [count: number, sum: number]>> {
+  const plan = planAggregation({ groupBy: ["source"], sum: "data.amount" });
+  if (!plan.ok) throw new Error(plan.violations[0].description);
+  const query = { filter: filterOf(filter), now: Date.now(), visibility: ALL_EVENTS, plan: plan.value };
+  const steps = aggregateGroups(db, query, undefined);
+  let step = await steps.next();
+  while (!step.done) step = await steps.next();
+  const aggregation = step.value;
+  // A worker has just replaced one of the groups.
+  if (aggregation === undefined) return sumsFromGroups(db, filter);
+  return Object.fromEntries(
+    sortedGroups(aggregation)
+      .map((group) => describeGroup(aggregation, group))
+      .map(({ key, count, sum }) => [String(key[0]), [count, Number(sum ?? 0)]]),
+  );
+}

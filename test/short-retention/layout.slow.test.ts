@@ -1,0 +1,270 @@
+import { execFileSync } from "node:child_process";
+import pg from "pg";
+import { expect, test } from "vitest";
+
+import { KEEP_FOREVER } from "#core/retention/rule.ts";
+import { periodOfSize } from "#core/store/periods.ts";
+import { createEventStore, measureEvents } from "#event-store/postgres/index.ts";
+import { listPartitions } from "#event-store/postgres/partitions/catalog.ts";
+import { measurePartitions } from "#event-store/postgres/partitions/usage.ts";
+import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
+import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
+import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
+import { dayTable, listAttachedParts, measureShortDays } from "#event-store/postgres/short/catalog.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { findShortPart, listShortParts } from "#postgres/retention/short-parts.ts";
+
+import { runStoreCommand } from "../support/cli/store-command.ts";
+import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
+import { expire } from "../support/persist.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { findPgDump } from "../support/programs/find.ts";
+import {
+  append,
+  DAY_MS,
+  maintain,
+  MONTH,
+  noonOf,
+  openTestDatabase,
+  shortRule,
+  storedEvents,
+  sumsFromGroups,
+} from "./fixture.ts";
+
+const RULE = shortRule(2, "/api", "/devices/*");
+const MONTH_END = periodOfSize(MONTH, "month").before;
+const dayNumber = (time: number): number => (time - MONTH) / DAY_MS + 1;
+
+/** The month's parts, each as its pattern, its first day, and its day tables. */
+async function partsOfMonth(db: Database): Promise<string[]> {
+  return (await listAttachedParts(db.pool))
+    .filter(({ from }) => from < MONTH_END)
+    .map(({ pattern, from, days }) => `${pattern} from ${dayNumber(from)}: ${days.map(dayNumber).join(" ")}`);
+}
+
+async function patternsById(db: Database): Promise<Record<string, string | null>> {
+  return Object.fromEntries(await storedEvents(db));
+}
+
+async function minimumVersion(db: Database): Promise<string> {
+  return (await db.pool.query("select version from migration.minimum_version")).rows[0].version;
+}
+
+async function countDividedTables(db: Database): Promise<number | null> {
+  return (await db.pool.query("select from pg_class where relkind = 'p' and relname like 'event\\_%'"))
+    .rowCount;
+}
+
+test("without the setting, the tables and the minimum version stay as they are", async () => {
+  const db = await openTestDatabase();
+  await maintain(db, { age: { months: 13, days: 0 }, drop: true }, noonOf(10));
+  expect(await countDividedTables(db)).toBe(0);
+  expect(await minimumVersion(db)).toBe("0.13.0");
+});
+
+test("several workers divide the empty months once, which ends rollback and keeps the events from moving", async () => {
+  await using database = await createTestDatabase();
+  await using db = openDatabase(database.url);
+  const move = (): Promise<string> => runStoreCommand(database.url, { env: {} }, "move");
+  await Promise.all([maintain(db, RULE, noonOf(10)), maintain(db, RULE, noonOf(10))]);
+  expect(await partsOfMonth(db)).toEqual(["/api from 1: 8 9 10 11 12", "/devices/* from 1: 8 9 10 11 12"]);
+  expect(await minimumVersion(db)).toBe("0.14.0");
+  await expect(move()).rejects.toThrow("OpenSearch has no short retention");
+
+  await maintain(db, KEEP_FOREVER, noonOf(10));
+  expect(await countDividedTables(db)).toBe(0);
+  expect(await listShortParts(db)).toEqual([]);
+  await expect(move()).rejects.toThrow(/OpenSearch needs Kafka|Set WEIR_OPENSEARCH_URL/);
+});
+
+test("a pattern with quotes and backslashes matches only its own sources", async () => {
+  const db = await openTestDatabase();
+  const rule = shortRule(1, "/it's\\$1/*");
+  await maintain(db, rule, noonOf(10));
+  await append(
+    db,
+    { id: "short", source: "/it's\\$1/é", time: noonOf(10) },
+    { id: "long", source: "/it's", time: noonOf(10) },
+  );
+  await maintain(db, rule, noonOf(12));
+  expect(await patternsById(db)).toEqual({ long: null });
+});
+
+test("nothing is divided while a process of an older release is connected", async () => {
+  await using database = await createTestDatabase();
+  await using db = openDatabase(database.url);
+  const older = new pg.Client({ connectionString: database.url, application_name: "weir worker" });
+  await older.connect();
+  await maintain(db, RULE, noonOf(10));
+  expect([await countDividedTables(db), await minimumVersion(db)]).toEqual([0, "0.13.0"]);
+  await older.end();
+  await maintain(db, RULE, noonOf(10));
+  expect(await partsOfMonth(db)).toHaveLength(2);
+});
+
+test("a month with events ends early for each new source, and those events keep their retention", async () => {
+  const db = await openTestDatabase();
+  await append(db, { id: "before", source: "/api", time: noonOf(9) });
+  await maintain(db, shortRule(2, "/api"), noonOf(10));
+  await append(
+    db,
+    { id: "too soon", source: "/api", time: noonOf(11) },
+    { id: "api", source: "/api", time: noonOf(12) },
+  );
+  await maintain(db, shortRule(2, "/api"), noonOf(12));
+  await maintain(db, RULE, noonOf(12));
+  expect(await partsOfMonth(db)).toEqual([
+    "/api from 12: 12 13",
+    "/api from 14: 14",
+    "/devices/* from 14: 14",
+  ]);
+  await append(
+    db,
+    { id: "early", source: "/devices/1", time: noonOf(13) },
+    { id: "device", source: "/devices/1", time: noonOf(14) },
+  );
+  const long = { before: null, "too soon": null, early: null };
+  expect(await patternsById(db)).toEqual({ ...long, api: "/api", device: "/devices/*" });
+  const parts = await listShortParts(db);
+  expect([11, 13, 14].map((day) => findShortPart(parts, "/api", noonOf(day))?.from)).toEqual([
+    undefined,
+    MONTH + 11 * DAY_MS,
+    MONTH + 13 * DAY_MS,
+  ]);
+
+  await maintain(db, RULE, noonOf(20));
+  expect(await patternsById(db)).toEqual(long);
+});
+
+test("a worker removes only the parts that its rule covers whole", async () => {
+  const db = await openTestDatabase();
+  await maintain(db, RULE, noonOf(10));
+  await append(
+    db,
+    { id: "api", source: "/api", time: noonOf(10) },
+    { id: "device", source: "/devices/1", time: noonOf(10) },
+  );
+  for (const rule of [KEEP_FOREVER, shortRule(2, "/devices/1")]) await maintain(db, rule, noonOf(20));
+  expect(await patternsById(db)).toEqual({ api: "/api", device: "/devices/*" });
+  await maintain(db, shortRule(2, "/dev*"), noonOf(20));
+  expect(await patternsById(db)).toEqual({ api: "/api" });
+});
+
+test("a new day table takes its rows from the late table, unless they are many", async () => {
+  const db = await openTestDatabase();
+  const rule = shortRule(5, "/api");
+  await maintain(db, rule, noonOf(2));
+  const many = Array.from({ length: 5_001 }, (_, index) => ({
+    id: `${index}`,
+    source: "/api",
+    time: noonOf(6),
+  }));
+  await append(db, { id: "few", source: "/api", time: noonOf(5) }, ...many);
+  await maintain(db, rule, noonOf(5));
+  expect(await partsOfMonth(db)).toEqual(["/api from 1: 1 2 3 4 5 7"]);
+  expect((await storedEvents(db)).size).toBe(5_002);
+  await maintain(db, rule, noonOf(12));
+  expect(await patternsById(db)).toEqual({});
+});
+
+test("day tables do not pile up while they cannot be dropped", async () => {
+  const db = await openTestDatabase();
+  const rule = shortRule(7, "/a", "/b", "/c", "/d");
+  await maintain(db, rule, noonOf(10));
+  const [part] = await listAttachedParts(db.pool);
+  await db.pool.query(`create view report as table events.${dayTable(part!, noonOf(3))}`);
+  await expect(maintain(db, rule, noonOf(11))).rejects.toThrow("other objects depend on");
+  expect((await listAttachedParts(db.pool)).flatMap(({ days }) => days)).toHaveLength(40);
+});
+
+test("a month's parts go with its last day, and what arrives after that is kept", async () => {
+  const db = await openTestDatabase();
+  await maintain(db, RULE, MONTH_END - 1);
+  await append(
+    db,
+    { id: "last", source: "/api", time: MONTH_END - 1 },
+    { id: "first", source: "/api", time: MONTH_END },
+  );
+  await maintain(db, RULE, MONTH_END + 2 * DAY_MS);
+  expect(await partsOfMonth(db)).toEqual([]);
+  await append(db, { id: "after", source: "/api", time: MONTH_END - 1 });
+  await maintain(db, RULE, MONTH_END + 2 * DAY_MS);
+  expect(await patternsById(db)).toEqual({ after: null, first: "/api" });
+  expect(findShortPart(await listShortParts(db), "/api", MONTH_END - 1)).toMatchObject({
+    removedBefore: MONTH_END,
+  });
+});
+
+test.each([true, false])("the long retention removes a divided month, with drop: %s", async (drop) => {
+  const db = await openTestDatabase();
+  await maintain(db, RULE, noonOf(10));
+  await append(
+    db,
+    { id: "api", source: "/api", time: noonOf(10) },
+    { id: "order", source: "/orders", time: noonOf(10) },
+  );
+  await expire(db, new Date(MONTH_END), { drop });
+  expect(await patternsById(db)).toEqual({});
+  expect((await listPartitions(db.pool))[0]!.from).toBe(MONTH_END);
+  expect(await partsOfMonth(db)).toEqual([]);
+  const store = createEventStore(db);
+  const { detached } = await store.usage();
+  expect([detached.count, detached.bytes > 0]).toEqual(drop ? [0, false] : [1, true]);
+  expect(await store.retained("events")).toMatchObject({ hasRemovedEvents: true });
+});
+
+test("sizes, statistics and the term index cover the tables below a month", async () => {
+  await using database = await createTestDatabase();
+  await using db = openDatabase(database.url, { poolSize: 1 });
+  await maintain(db, RULE, noonOf(10));
+  const sources = ["/api", "/devices/1", "/orders"];
+  await append(
+    db,
+    ...Array.from({ length: 4_500 }, (_, n) => ({
+      id: `${n}`,
+      source: sources[n % 3]!,
+      time: noonOf(9) + n,
+    })),
+  );
+  await db.pool.query("select pg_stat_force_next_flush()");
+  expect((await mergeTerms(db))!.bytes).toBeGreaterThan(0);
+  await maintain(db, RULE, noonOf(10));
+
+  const [period] = (await storeStatistics(db)).periods;
+  expect(period).toMatchObject({ from: MONTH, rows: 4_500 });
+  const common =
+    "select most_common_vals::text::text[] as sources from pg_stats where inherited and attname = 'source'";
+  expect((await db.pool.query(common)).rows).toEqual([{ sources }]);
+  const [days, months] = [await measureShortDays(db), await measurePartitions(db)];
+  expect(days.map(({ pattern, from }) => [pattern, dayNumber(from)])).toEqual([
+    ["/api", 9],
+    ["/devices/*", 9],
+  ]);
+  expect(months).toHaveLength(1);
+  expect(months[0]!.bytes).toBeLessThan(1.5 * days[0]!.bytes);
+  const all = months[0]!.bytes + days[0]!.bytes + days[1]!.bytes;
+  expect((await createEventStore(db).usage()).bytes).toBeGreaterThan(all);
+  expect((await measureEvents(db)).bytes).toBeGreaterThan(all);
+});
+
+test.skipIf(findPgDump() === undefined)(
+  "the short retention continues in a database that was loaded from a dump",
+  async () => {
+    await using database = await createTestDatabase();
+    await using db = openDatabase(database.url);
+    await maintain(db, RULE, noonOf(10));
+    await append(
+      db,
+      ...["/api", "/api/v2", "/devices/1"].map((source) => ({ id: source, source, time: noonOf(10) })),
+    );
+    await groupRows(db, { extensions: [], minOffsets: 1 });
+    await using loaded = await createEmptyDatabase();
+    const input = execFileSync("pg_dump", ["--format=custom", database.url], { maxBuffer: Infinity });
+    execFileSync("pg_restore", ["--exit-on-error", "--dbname", loaded.url], { input });
+    await using copy = openDatabase(loaded.url);
+    expect(await patternsById(copy)).toEqual(await patternsById(db));
+    await maintain(copy, RULE, noonOf(13));
+    expect(await patternsById(copy)).toEqual({ "/api/v2": null });
+    expect(await sumsFromGroups(copy)).toEqual({ "/api/v2": [1, 1] });
+  },
+);
