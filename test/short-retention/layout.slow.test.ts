@@ -18,7 +18,7 @@ import { runStoreCommand } from "../support/cli/store-command.ts";
 import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
 import { expire } from "../support/persist.ts";
 import { openDatabase } from "../support/postgres/fixture.ts";
-import { findPgDump } from "../support/programs/find.ts";
+import { findPgDump, findProgram } from "../support/programs/find.ts";
 import {
   append,
   DAY_MS,
@@ -31,6 +31,7 @@ import {
   sumsFromGroups,
 } from "./fixture.ts";
 
+const pgRestore = findProgram("--version", ["pg_restore"]);
 const RULE = shortRule(2, "/api", "/devices/*");
 const MONTH_END = periodOfSize(MONTH, "month").before;
 const dayNumber = (time: number): number => (time - MONTH) / DAY_MS + 1;
@@ -247,7 +248,7 @@ test("sizes, statistics and the term index cover the tables below a month", asyn
   expect((await measureEvents(db)).bytes).toBeGreaterThan(all);
 });
 
-test.skipIf(findPgDump() === undefined)(
+test.skipIf(findPgDump() === undefined || pgRestore === undefined)(
   "the short retention continues in a database that was loaded from a dump",
   async () => {
     await using database = await createTestDatabase();
@@ -260,7 +261,7 @@ test.skipIf(findPgDump() === undefined)(
     await groupRows(db, { extensions: [], minOffsets: 1 });
     await using loaded = await createEmptyDatabase();
     const input = execFileSync("pg_dump", ["--format=custom", database.url], { maxBuffer: Infinity });
-    execFileSync("pg_restore", ["--exit-on-error", "--dbname", loaded.url], { input });
+    execFileSync(pgRestore![0], ["--exit-on-error", "--dbname", loaded.url], { input });
     await using copy = openDatabase(loaded.url);
     expect(await patternsById(copy)).toEqual(await patternsById(db));
     await maintain(copy, RULE, noonOf(13));

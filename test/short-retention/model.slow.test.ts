@@ -198,7 +198,7 @@ test(`the short retention does what a plain model does (seed ${SEED})`, async ()
       victim && erase(clients, `id = "${victim.id}"`),
     ]);
     if (victim !== undefined) victim.isErased = true;
-    model.observe(await storedEvents(db), now, { rule, now, isComplete });
+    expect(model.observe(await storedEvents(db), now, { rule, now, isComplete })).toEqual([]);
     await expectTotalsToAgree(db, model);
     await expectRemovalsOnRecord(db, fixture, model);
 
@@ -219,7 +219,7 @@ test(`the short retention does what a plain model does (seed ${SEED})`, async ()
       };
       await untilCompleted(clients, (await clients.deliveries.recoverDeliveries(request)).recovery!);
     }
-    model.observe(await storedEvents(db), now);
+    expect(model.observe(await storedEvents(db), now)).toEqual([]);
   }
 
   expect(model.removed.length).toBeGreaterThan(20);

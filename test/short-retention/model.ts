@@ -1,5 +1,3 @@
-import { expect } from "vitest";
-
 import { type RetentionRule } from "#core/retention/rule.ts";
 
 import { DAY_MS } from "./fixture.ts";
@@ -8,7 +6,7 @@ import { DAY_MS } from "./fixture.ts";
 //
 // - When an event is stored, it gets the long retention or that of one pattern, and keeps it.
 // - It can only get a pattern that was once in force. It must get the pattern that has been in force for three days, unless
-//   it has already expired.
+//   it is over a day late.
 // - A run removes exactly the events whose pattern its rule covers, and whose UTC day ended `days` ago.
 //   A run that is killed removes some of those.
 
@@ -41,7 +39,7 @@ function hasExpired({ rule: { short }, now }: Run, { time }: ModelEvent): boolea
 
 /** See the top of this file. */
 export class Model {
-  readonly stored = new Map<string, ModelEvent>();
+  readonly stored: Map<string, ModelEvent> = new Map();
   readonly removed: ModelEvent[] = [];
   readonly #everInForce = new Set<string>();
   /** For each pattern in force, the time of the first complete run since which it has been. */
@@ -51,34 +49,39 @@ export class Model {
     for (const event of events) this.stored.set(event.id, event);
   }
 
-  /** Compares the store's events with the model after a run, or after publishing if there is no `run`. */
-  observe(found: ReadonlyMap<string, string | null>, now: number, run?: Run): void {
+  /** Returns how the store's events break the rules after a run, or after publishing if there is no `run`. */
+  observe(found: ReadonlyMap<string, string | null>, now: number, run?: Run): readonly string[] {
     if (run !== undefined) this.#noteRule(run);
-    expect(
-      [...found.keys()].filter((id) => !this.stored.has(id)),
-      "events that came back",
-    ).toEqual([]);
+    const faults = [...found.keys()].filter((id) => !this.stored.has(id)).map((id) => `${id} came back`);
     for (const event of this.stored.values()) {
-      const isNew = event.pattern === undefined;
-      const covered = (text: string): boolean =>
-        run?.rule.short?.sources.some((each) => matches(each, text)) ?? false;
-      const mayGo =
-        run !== undefined &&
-        hasExpired(run, event) &&
-        event.pattern !== null &&
-        covered(event.pattern ?? event.source);
       const pattern = found.get(event.id);
-      if (pattern === undefined) {
-        expect({ ...event, mayGo }).toMatchObject({ mayGo: true });
-        this.stored.delete(event.id);
-        this.removed.push(event);
-      } else if (isNew) {
-        this.#checkNew(event, pattern, now);
+      const fault = this.#findFault(event, pattern, now, run);
+      if (fault !== undefined) faults.push(`${fault}: ${JSON.stringify(event)}`);
+      if (pattern !== undefined) {
         event.pattern = pattern;
-      } else {
-        expect({ ...event, pattern, mustGo: mayGo && run.isComplete }).toEqual({ ...event, mustGo: false });
+        continue;
       }
+      this.stored.delete(event.id);
+      this.removed.push(event);
     }
+    return faults;
+  }
+
+  /** @param pattern What the store has for the event, or undefined if it lacks the event. */
+  #findFault(
+    event: ModelEvent,
+    pattern: string | null | undefined,
+    now: number,
+    run?: Run,
+  ): string | undefined {
+    const isCovered =
+      run?.rule.short?.sources.some((each) => matches(each, event.pattern ?? event.source)) === true;
+    const mayGo = event.pattern !== null && isCovered && hasExpired(run, event);
+    if (pattern === undefined) return mayGo ? undefined : "removed";
+    if (event.pattern === undefined)
+      return this.#possiblePatterns(event, now).includes(pattern) ? undefined : `stored under ${pattern}`;
+    if (pattern !== event.pattern) return `moved to ${pattern}`;
+    return mayGo && run.isComplete ? "not removed" : undefined;
   }
 
   #noteRule({ rule, now, isComplete }: Run): void {
@@ -91,14 +94,10 @@ export class Model {
     }
   }
 
-  #checkNew(event: ModelEvent, pattern: string | null, now: number): void {
-    const possible = [null, ...[...this.#everInForce].filter((each) => matches(each, event.source))];
-    expect(possible, event.id).toContain(pattern);
-    for (const [inForce, since] of this.#inForceSince) {
-      const isDue =
-        matches(inForce, event.source) && event.time >= since + 3 * DAY_MS && event.time > now - DAY_MS;
-      if (isDue) expect({ ...event, pattern }).toEqual({ ...event, pattern: inForce });
-    }
+  #possiblePatterns({ source, time }: ModelEvent, now: number): readonly (string | null)[] {
+    for (const [pattern, since] of this.#inForceSince)
+      if (matches(pattern, source) && time >= since + 3 * DAY_MS && time > now - DAY_MS) return [pattern];
+    return [null, ...this.#everInForce.values().filter((pattern) => matches(pattern, source))];
   }
 
   /** The number of stored events for each type or source. */

@@ -1,6 +1,7 @@
 import { joinFilters } from "#core/filter/conjuncts.ts";
 import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
+import { filterOfPattern } from "#core/retention/sources.ts";
 import { type ExpiredPeriod } from "#core/store/maintenance.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { type EventReader } from "#core/store/store.ts";
@@ -22,7 +23,7 @@ export async function mustWait(
   const hasReceived = async (from: number, before: number): Promise<boolean> => {
     if (from >= before) return false;
     const of = [...within("time", period), ...within("receive_time", { from, before })];
-    if (period.sources !== undefined) of.push(joinFilters("or", period.sources.map(sourceFilter))!);
+    if (period.sources !== undefined) of.push(joinFilters("or", period.sources.map(filterOfPattern))!);
     const query = { now, visibility: ALL_EVENTS, order: "time", after: undefined, size: 1 } as const;
     return (await store.page({ ...query, filter: { kind: "and", of } })).events.length > 0;
   };
@@ -33,10 +34,4 @@ export async function mustWait(
 
 function within(name: "time" | "receive_time", { from, before }: TimeSpan): Filter[] {
   return [timeIs(">=", BigInt(from) * 1_000n, name), timeIs("<", BigInt(before) * 1_000n, name)];
-}
-
-function sourceFilter(pattern: string): Filter {
-  const field = { kind: "string", name: "source" } as const;
-  if (pattern.endsWith("*")) return { kind: "glob", field, runs: [pattern.slice(0, -1), ""] };
-  return { kind: "compare", field, op: "=", value: { kind: "string", text: pattern } };
 }

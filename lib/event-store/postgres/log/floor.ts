@@ -11,7 +11,7 @@ import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 // events.rollup_era has a permanent row for every log partition that was ever stored, so finding each one's last
 // event takes one index probe. The `exists` check avoids scanning a whole log partition when the table has no rows
 // from a recreated topic.
-const raiseFrom = (table: string, condition = "true"): string => `
+const raiseFrom = (table: string, condition: string): string => `
 insert into events.log_floor as floor (topic, partition, log_since, next_offset, receive_time)
 select log.topic, log.partition, log.log_since, last."offset" + 1, last.receive_time
 from (
@@ -36,9 +36,13 @@ where (floor.log_since, floor.next_offset) < (excluded.log_since, excluded.next_
  * @param table the table's name. It is interpolated into SQL, so it must never come from a user.
  */
 export async function raiseFloor(tx: Tx, table: string): Promise<void> {
+  await raise(tx, table, "true");
+}
+
+async function raise(tx: Tx, table: string, condition: string): Promise<void> {
   // Few pages match, if any, and the indexes find them.
   await tx.query({ text: "set local enable_seqscan = off" });
-  await tx.query({ text: raiseFrom(table) });
+  await tx.query({ text: raiseFrom(table, condition) });
 }
 
 /** SQL: whether the long retention has removed events, given that the floor has been raised. */
@@ -58,7 +62,7 @@ having exists (select from events.log_floor) and ${IS_LONG_REMOVAL} and not exis
  */
 export async function raiseFloorForShort(tx: Tx, condition: string): Promise<void> {
   await tx.query({ text: RECORD_EARLIER_REMOVAL });
-  await tx.query({ text: raiseFrom("event", condition) });
+  await raise(tx, "event", condition);
 }
 
 /** @throws QueryTimeoutError if the pool's statement timeout is exceeded. */
