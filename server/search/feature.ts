@@ -36,7 +36,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     waitForStoring: createWaitForStoring(context),
     mayHaveLost: (signal) => mayHaveLostEvents(exportDatabase, sources, signal),
     mayHaveErased: (signal) => hasErasedItems(exportDatabase, signal),
-    keptSince: (visibility, signal) => findKeptSince(retention, visibility, signal),
+    keptSince: (query, signal) => findKeptSince(retention, query, signal),
     budgetMs: config.search.partialBudgetMs,
     facetExtensions: config.facets.extensions,
     telemetry,
