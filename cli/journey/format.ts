@@ -9,10 +9,11 @@ import { deliveryAsJson, describeDelivery, describeState, unsuccessfulAsJson } f
 
 /** Formats a journey as text, with one line per station. */
 export function describeJourney(journey: GetEventJourneyResponse): string {
-  const { stations, inFlight, otherTimes, truncated, unknown } = journey;
+  const { stations, inFlight, otherTimes, truncated, unknown, retention } = journey;
   const lines = [
     ...stations.map(stationLine),
     ...inFlight.map(inFlightLine),
+    ...(retention === undefined ? [] : [withoutControls(retention)]),
     ...(truncated ? ["The journey is truncated: not all steps are shown."] : []),
     ...unknown.map((sentence) => `Unknown: ${sentence}`),
     ...otherTimes.map(
@@ -24,7 +25,7 @@ export function describeJourney(journey: GetEventJourneyResponse): string {
 
 /** Formats a journey as JSON lines. */
 export function journeyAsJson(journey: GetEventJourneyResponse): string {
-  const { stations, inFlight, otherTimes, truncated, unknown } = journey;
+  const { stations, inFlight, otherTimes, truncated, unknown, retention } = journey;
   const objects = [
     ...stations.map(({ time, position, station }) => ({
       ...(time && { time: toDate(time).toISOString() }),
@@ -32,6 +33,7 @@ export function journeyAsJson(journey: GetEventJourneyResponse): string {
       ...(station.case !== undefined && { [station.case]: stationAsJson(station) }),
     })),
     ...inFlight.map((each) => ({ inFlight: each })),
+    ...(retention === undefined ? [] : [{ retention }]),
     ...(truncated ? [{ truncated }] : []),
     ...unknown.map((sentence) => ({ unknown: sentence })),
     ...otherTimes.map((time) => ({ otherTime: formatTimestamp(time) })),

@@ -99,6 +99,7 @@ export function showStorage(storage: GetStorageResponse): Check[] {
     detachedBytes,
     heldEvents,
     databaseBytes,
+    retention,
   } = storage;
   const oldest = oldestEventTime && toDate(oldestEventTime).toISOString();
   const sentences = [
@@ -108,6 +109,7 @@ export function showStorage(storage: GetStorageResponse): Check[] {
       ? [`${formatBytes(detachedBytes)} in ${plural(detachedPartitions, "detached partition")}`]
       : []),
     `The whole database has ${formatBytes(databaseBytes)}`,
+    ...(retention === "" ? [] : [retention]),
   ];
   const figures = {
     bytes: Number(bytes),

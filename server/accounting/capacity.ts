@@ -1,7 +1,16 @@
 import { formatBytes } from "#core/byte-size.ts";
-import { expiryTime, forecastFullDay, type Outlook, type RetentionPlan } from "#core/store/forecast.ts";
+import { shortAge } from "#core/retention/rule.ts";
+import { type Age } from "#core/store/age.ts";
+import {
+  expiryTime,
+  forecastFullDay,
+  type Outlook,
+  type RetentionPlan,
+  type SizedPeriod,
+} from "#core/store/forecast.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
+import { listShortParts, type ShortPart } from "#postgres/retention/short-parts.ts";
 import { readSizeTrend } from "#postgres/retention/sizes.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
@@ -22,7 +31,8 @@ export async function checkCapacity(
 ): Promise<StatusFinding[]> {
   const { retention, bytesPerDay = 0, ...workers } = await readSizeTrend(database, signal);
   const [capacity, now] = [ownCapacity ?? workers.capacity, Date.now()];
-  const notes = retention === undefined ? [] : noteRemovals(retention, now);
+  const parts = retention?.short === undefined ? [] : await listShortParts(database, signal);
+  const notes = retention === undefined ? [] : noteRemovals(retention, parts, now);
   if (capacity === undefined) return notes;
   const bytes = Number(await readDatabaseSize(database, signal));
   return [...warnOfSize({ now, bytes, capacity, bytesPerDay, retention }), ...notes];
@@ -53,27 +63,21 @@ function warnOfSize(outlook: Outlook): StatusFinding[] {
 }
 
 function remedyFor(retention: RetentionPlan | undefined): string {
+  if (retention?.short !== undefined)
+    return "shorten WEIR_RETENTION_SHORT, or set or shorten WEIR_RETENTION,";
   if (retention === undefined) return "set WEIR_RETENTION and WEIR_RETENTION_DROP=true";
   return retention.drop
     ? "shorten WEIR_RETENTION"
     : "drop any detached partitions and set WEIR_RETENTION_DROP=true";
 }
 
-/** Names the next removal, and the largest if that is a later one. */
-function noteRemovals({ age, drop, periods }: RetentionPlan, now: number): StatusFinding[] {
-  const byTime = Map.groupBy(periods, (period) => Math.max(now, expiryTime(period, age)));
-  const removals = Array.from(byTime, ([time, due]) => ({
-    when: time === now ? "in its next run" : `on ${dateOf(time)}`,
-    bytes: due.reduce((sum, { bytes }) => sum + bytes, 0),
-  }));
-  if (removals.length === 0) return [];
-  const named = new Set([removals[0]!, removals.toSorted((a, b) => b.bytes - a.bytes)[0]!]);
-  const amounts = Array.from(named, ({ bytes, when }) => `${formatBytes(bytes)} ${when}`).join(
-    ", and its largest amount of ",
-  );
-  const message = drop
-    ? `Retention will free ${amounts}.`
-    : `Retention will detach ${amounts}. That frees no space until you drop the tables, because WEIR_RETENTION_DROP is false.`;
+function noteRemovals(plan: RetentionPlan, parts: readonly ShortPart[], now: number): StatusFinding[] {
+  const sentences = [
+    ...describeShortRemovals(plan, now),
+    ...describeShortStarts(plan, parts, now),
+    ...describeRemovals(plan, now),
+  ];
+  if (sentences.length === 0) return [];
   return [
     {
       code: "RETENTION_SCHEDULED",
@@ -81,9 +85,60 @@ function noteRemovals({ age, drop, periods }: RetentionPlan, now: number): Statu
       resource: "",
       check: "retention",
       title: "Old events will expire",
-      message,
+      message: sentences.join(" "),
     },
   ];
+}
+
+/** Names the next removal, and the largest if that is a later one. */
+function describeRemovals({ age, drop, periods }: RetentionPlan, now: number): string[] {
+  const removals = age === undefined ? [] : listRemovals(periods, age, now);
+  if (removals.length === 0) return [];
+  const named = new Set([removals[0]!, removals.toSorted((a, b) => b.bytes - a.bytes)[0]!]);
+  const amounts = Array.from(named, ({ bytes, when }) => `${formatBytes(bytes)} ${when}`).join(
+    ", and its largest amount of ",
+  );
+  return [
+    drop
+      ? `Retention will free ${amounts}.`
+      : `Retention will detach ${amounts}. That frees no space until you drop the tables, because WEIR_RETENTION_DROP is false.`,
+  ];
+}
+
+/** Names the next removal, and the sum of all. */
+function describeShortRemovals({ short, shortPeriods = [] }: RetentionPlan, now: number): string[] {
+  const [next, ...later] = short === undefined ? [] : listRemovals(shortPeriods, shortAge(short.days), now);
+  if (next === undefined) return [];
+  const total = later.length === 0 ? "" : `, and ${formatBytes(sumBytes(shortPeriods))} in all`;
+  return [`The short retention will free ${formatBytes(next.bytes)} ${next.when}${total}.`];
+}
+
+/** Names the sources whose events of today still get the long retention. */
+function describeShortStarts({ short }: RetentionPlan, parts: readonly ShortPart[], now: number): string[] {
+  return (short?.sources ?? []).flatMap((pattern) => {
+    const part = parts.find((each) => each.pattern === pattern && each.before > now);
+    if (part === undefined)
+      return `The short retention has not begun for ${pattern}. It waits for any process of Weir 0.13 to stop, and for long transactions such as backups.`;
+    return part.from <= now
+      ? []
+      : `The short retention applies to the events of ${pattern} from ${dateOf(part.from)} on.`;
+  });
+}
+
+function listRemovals(
+  periods: readonly SizedPeriod[],
+  age: Age,
+  now: number,
+): { when: string; bytes: number }[] {
+  const byTime = Map.groupBy(periods, (period) => Math.max(now, expiryTime(period, age)));
+  return Array.from(byTime, ([time, due]) => ({
+    when: time === now ? "in its next run" : `on ${dateOf(time)}`,
+    bytes: sumBytes(due),
+  }));
+}
+
+function sumBytes(periods: readonly SizedPeriod[]): number {
+  return periods.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
 function dateOf(time: number): string {

@@ -1,6 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 
+import { describeRule } from "#core/retention/wording.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { EventLogError, ignoreThrottling } from "#event-log/errors.ts";
 import { firstTimestamp } from "#event-log/first-timestamp.ts";
@@ -27,6 +28,7 @@ import { conditionOf } from "#postgres/db/errors.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { acknowledgeRestores } from "#postgres/restores/unacknowledged.ts";
 import { countKeptEvents } from "#postgres/retention/kept-events.ts";
+import { readLastRetention } from "#postgres/retention/sizes.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { type AdminContext } from "../context.ts";
@@ -185,7 +187,9 @@ async function readStorage(
   const lastDay = { firstHour: endHour - 24, endHour, intervalHours: 24 };
   const { histogram } = await store.overview({ ...lastDay, visibility: ALL_EVENTS, values: 1 }, signal);
   const events = histogram.buckets.reduce((sum, { count }) => sum + count, 0);
+  const rule = await readLastRetention(database);
   return {
+    retention: rule.age === undefined && rule.short === undefined ? "" : `Weir ${describeRule(rule)}.`,
     bytes: BigInt(bytes),
     // The size of an event is overestimated while the store's statistics lag.
     bytesPerDay: BigInt(Math.min(bytes, Math.round(events * bytesPerEvent))),

@@ -1,5 +1,7 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { CANNOT_RETRY, describeObstacle } from "#core/deliveries/wait.ts";
+import { parseEventName } from "#core/event-name.ts";
+import { filterOfSource } from "#core/retention/sources.ts";
 import { type EventLabel, type EventLookup } from "#core/store/lookup.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
@@ -243,8 +245,10 @@ export function createRecordMethods(
       );
       if (finished !== undefined)
         throw failedPrecondition("DELIVERY_FINISHED", `The delivery has already finished as ${finished}.`);
+      const { source } = valueOf(parseEventName(delivery.event!));
+      const events = { filter: filterOfSource(source), tenant: tenantIdOf(context) };
       const warnings = await withPermit(context, () =>
-        warnOfLosingEvents(database, toMicros(delivery.eventTime!)!),
+        warnOfLosingEvents(database, toMicros(delivery.eventTime!)!, events),
       );
       return { delivery, warnings };
     },

@@ -24,7 +24,12 @@ export async function checkDisk({
       ? "its growth will be known when workers have run for four days"
       : `gains ${formatBytes(trend.bytesPerDay)} a day`;
   const message = `The database takes ${formatBytes(await readDatabaseSize(db))}, and ${growth}.`;
-  const limit = database.capacity ?? trend.capacity ?? maintenance.retention.age ?? trend.retention;
+  const limit =
+    database.capacity ??
+    trend.capacity ??
+    maintenance.retention.age ??
+    maintenance.retention.short ??
+    trend.retention;
   if (limit !== undefined) return [{ check, status: "ok", message }];
   const remedy =
     "To be warned before the disk is full, set WEIR_DATABASE_CAPACITY, such as to 10GB. To delete old events, set WEIR_RETENTION and WEIR_RETENTION_DROP=true.";

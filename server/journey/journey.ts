@@ -40,6 +40,7 @@ import { type RecordLookup, type LogLookup, type LogOptions, createLogLookup } f
 import { notFound, notStored } from "./not-found.ts";
 import { findPublishedRecords } from "./published-entries.ts";
 import { readTarget } from "./request.ts";
+import { describeRetentionOf } from "./retention.ts";
 import { acceptanceOf, type Skipped, stationsOf } from "./stations.ts";
 import { tenantJourney } from "./tenant-journey.ts";
 import { type Outboxes, type OutboxSearch } from "../outbox/outboxes.ts";
@@ -299,8 +300,12 @@ async function buildResponse(
     own,
     remaining && erased ? toErased(remaining, Number(erased.erasedAt / 1_000n)) : remaining,
   );
+  const known = { source: target.source, time: eventTime, isStored: own.stored.size > 0 };
+  const retention =
+    known.isStored || expired.length > 0 ? await describeRetentionOf(database, known, signal) : undefined;
   return {
     stations,
+    ...(retention !== undefined && { retention }),
     ...(event && { event }),
     inFlight: waiting
       .filter((candidate) => !isDeleted(candidate))

@@ -14,6 +14,7 @@ import { describeAccepted } from "../accounting/describe-loss.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { type Facts, otherTimes, describePosition, type JourneyTarget } from "./facts.ts";
 import { type RecordLookup, type LogLookup, type Ranges } from "./log-lookup.ts";
+import { describeShortExpiry } from "./retention.ts";
 import { type RunRead } from "../search/reads.ts";
 
 /** The results of a lookup that did not find the event. */
@@ -70,18 +71,20 @@ export async function notFound(
     ([partition, { logId }]) =>
       ranges?.has(partition) && isDifferentLog(logId, ranges.get(partition)!.topicId),
   );
-  const [{ hasRemovedEvents, since }, unread, deletedUntil, losses, deleted, indexLosses] = await runRead(
-    { method: "journey", share: "operator", signal },
-    async () =>
-      [
-        await store.retained(topic, signal),
-        await countUnread(database, group, signal),
-        await accountingDeletedUntil(database, topic, signal),
-        await listLossPeriods(database, { topic, isLogGone }, signal),
-        await countDeletedUnread(database, topic, ranges, signal),
-        await listIndexLosses(database.pool),
-      ] as const,
-  );
+  const [{ hasRemovedEvents, since }, unread, deletedUntil, losses, deleted, indexLosses, shortExpiry] =
+    await runRead(
+      { method: "journey", share: "operator", signal },
+      async () =>
+        [
+          await store.retained(topic, signal),
+          await countUnread(database, group, signal),
+          await accountingDeletedUntil(database, topic, signal),
+          await listLossPeriods(database, { topic, isLogGone }, signal),
+          await countDeletedUnread(database, topic, ranges, signal),
+          await listIndexLosses(database.pool),
+          await describeShortExpiry(database, target.source, signal),
+        ] as const,
+    );
   const day = since === undefined ? undefined : new Date(since).toISOString().slice(0, "YYYY-MM-DD".length);
   const waiting = ranges && inFlight(ranges, passed);
   const others = otherTimes(facts, target.time).length;
@@ -106,6 +109,7 @@ export async function notFound(
       : [
           `${unread === 1n ? "1 record was" : `${unread} records were`} skipped without being read (because of a restart of the consumer group, or the event log's retention), and ${mayBeAmong(unread)}. Pass the position from its receipt to check.`,
         ]),
+    shortExpiry,
     ...(hasRemovedEvents && day !== undefined
       ? [`It may have expired: retention has removed events, and the earliest day that is kept is ${day}.`]
       : []),

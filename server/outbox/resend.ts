@@ -1,4 +1,5 @@
 import { formatEventName } from "#core/event-name.ts";
+import { shortAge, shortDaysOf } from "#core/retention/rule.ts";
 import { type Age, subtractAge } from "#core/store/age.ts";
 import { periodOfSize } from "#core/store/periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -14,6 +15,7 @@ import {
 import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
 import { clearLoss, saveResendTime } from "#postgres/restores/losses.ts";
 import { noteResent } from "#postgres/restores/outboxes.ts";
+import { findShortPart, listShortParts, type ShortPart } from "#postgres/retention/short-parts.ts";
 import { readLastRetention } from "#postgres/retention/sizes.ts";
 import { countTimeSensitive } from "#postgres/subscriptions/time-sensitive.ts";
 
@@ -58,9 +60,7 @@ export async function resendEntries(resend: Resend): Promise<Resent> {
   const deadline = performance.now() + budgetMs;
   const span = await readPublishedSpan(outbox);
   const warnings = resend.rest === undefined ? await warningsOf(resend, span) : [];
-  const cutoffs = [resend.expiredBefore, expiryCutoff(await readLastRetention(db))];
-  const mayHaveExpired = (time: bigint): boolean =>
-    cutoffs.some((cutoff) => cutoff !== undefined && time < cutoff);
+  const mayHaveExpired = await readExpiryTest(resend);
   const counts = { resent: 0, erased: 0, expired: 0, deadLettered: 0 };
   // The range has a fixed end, because a relay puts the resent entries back with a new time.
   let rest = resend.rest ?? { publishedAt: since, seq: 0n, until: span.now };
@@ -91,7 +91,7 @@ export async function resendEntries(resend: Resend): Promise<Resent> {
     } = Object.groupBy(batch, (entry, index) => {
       if (listed[index] !== undefined) return "erased";
       if (letters.has(entry)) return "deadLettered";
-      return mayHaveExpired(entry.occurredAt) ? "expired" : "wanted";
+      return mayHaveExpired(entry.source, entry.occurredAt) ? "expired" : "wanted";
     });
     // Deleting comes first, because it also removes the repeats of an erased event, which are not on the list.
     if (erased.length > 0)
@@ -104,6 +104,28 @@ export async function resendEntries(resend: Resend): Promise<Resent> {
     rest = { ...rest, publishedAt: last.publishedAt, seq: last.seq };
   } while (performance.now() < deadline);
   return { ...counts, warnings, rest };
+}
+
+/** Returns a function that says whether retention may have removed the event with a source and time. */
+async function readExpiryTest({
+  db,
+  expiredBefore,
+}: Resend): Promise<(source: string, time: bigint) => boolean> {
+  const rule = await readLastRetention(db);
+  const parts = await listShortParts(db);
+  const longCutoffs = [expiredBefore, expiryCutoff(rule.age)];
+  const shortCutoffsOf = ({ pattern, expiredBefore: expired }: ShortPart): (bigint | undefined)[] => {
+    const days = shortDaysOf(rule, pattern);
+    return [
+      expired === undefined ? undefined : BigInt(expired) * 1_000n,
+      days === undefined ? undefined : expiryCutoff(shortAge(days)),
+    ];
+  };
+  return (source, time) => {
+    const part = findShortPart(parts, source, Number(time / 1_000n));
+    const cutoffs = part === undefined ? longCutoffs : [...longCutoffs, ...shortCutoffsOf(part)];
+    return cutoffs.some((cutoff) => cutoff !== undefined && time < cutoff);
+  };
 }
 
 /** The time before which a retention may have removed events. It removes only whole days. */

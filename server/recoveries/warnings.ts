@@ -4,7 +4,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { mayExpireBehindDelay } from "#postgres/deliveries/behind-delay.ts";
 import { type RecoveryRange } from "#postgres/recoveries/store.ts";
 import { findUndoEffects } from "#postgres/recoveries/undo-effects.ts";
-import { readRetentionCutoff } from "#postgres/retention/sizes.ts";
+import { readRetentionCutoff, type Selection, selectionOf } from "#postgres/retention/cutoffs.ts";
 import { type LockedQueue, type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 
 const DAY_MS = 86_400_000;
@@ -25,17 +25,18 @@ export interface Planned {
 export async function warnOfPlan(
   db: Database,
   subscription: SubscriptionRow,
-  { mode, since, selection }: RecoveryRange,
+  { mode, since, selection, filter }: RecoveryRange,
   { mayChange, mayResend, oldest, undone }: Planned,
 ): Promise<string[]> {
   if (mode === "UNDO_CANCEL") return undone.length === 0 ? [] : warnOfUndo(db, subscription, undone);
+  const events = selectionOf(subscription.tenant ?? undefined, subscription.filter, filter);
   if (mode === "CANCEL")
     return [
       ...(subscription.destination.kind === "follow-up" ? [CANCELS_UNCHECKED] : []),
-      ...(await warnOfLosingEvents(db, oldest)),
+      ...(await warnOfLosingEvents(db, oldest, events)),
     ];
   const isBackfill = mode !== "FAILED" && !selection;
-  const warnings = isBackfill ? await warnOfShortHistory(db, since) : [];
+  const warnings = isBackfill ? await warnOfShortHistory(db, since, events) : [];
   // A tenant reads this in the portal, and has no runbook.
   if (mayResend && subscription.tenant === null && !isExpectation(subscription.destination))
     warnings.push(INBOX_SKIPS);
@@ -49,14 +50,14 @@ export async function warnOfPlan(
 }
 
 /** Says if retention may soon remove the events of cancelled deliveries. `oldest` is the earliest of their times. */
-export async function warnOfLosingEvents(db: Database, oldest: bigint): Promise<string[]> {
-  return oldest < (await readRetentionCutoff(db, Date.now() + DAY_MS)) ? [CANNOT_UNDO] : [];
+export async function warnOfLosingEvents(db: Database, oldest: bigint, events: Selection): Promise<string[]> {
+  return oldest < (await readRetentionCutoff(db, Date.now() + DAY_MS, events)) ? [CANNOT_UNDO] : [];
 }
 
 /** Says if retention may have removed some of the events from an event time on. */
-export async function warnOfShortHistory(db: Database, since: bigint): Promise<string[]> {
+export async function warnOfShortHistory(db: Database, since: bigint, events: Selection): Promise<string[]> {
   // Retention removes whole UTC days.
-  const cutoff = await readRetentionCutoff(db, Math.floor(Date.now() / DAY_MS) * DAY_MS);
+  const cutoff = await readRetentionCutoff(db, Math.floor(Date.now() / DAY_MS) * DAY_MS, events);
   if (since >= cutoff) return [];
   const day = new Date(Number(cutoff / 1_000n)).toISOString().slice(0, 10);
   return [`This starts further back than events are kept, so events from before ${day} may be missing.`];

@@ -4,7 +4,7 @@ import { orm } from "#postgres/db/orm.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { mayExpireBehindDelay } from "#postgres/deliveries/behind-delay.ts";
 import { hasPastEventsToDeliver, isCatchingUpOn } from "#postgres/recoveries/catch-up.ts";
-import { readRetentionCutoff } from "#postgres/retention/sizes.ts";
+import { readRetentionCutoff, type Selection, selectionOf } from "#postgres/retention/cutoffs.ts";
 import { type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { listUnfiltered } from "#postgres/subscriptions/store.ts";
 
@@ -21,10 +21,10 @@ const FILTER_SPLITS_CATCH_UP =
   "The catch-up is still running, and the new filter applies only to the past events that it has not read yet. To get the others, run a backfill afterwards (weir deliveries recover --mode missing).";
 
 const THIN_OUTLASTS_RETENTION =
-  "The delay is at least as long as events are kept, so the receiver of a thin webhook may be unable to fetch the payload. Use a format that includes the payload, shorten the delay, or raise WEIR_RETENTION.";
+  "The delay is at least as long as events are kept, so the receiver of a thin webhook may be unable to fetch the payload. Use a format that includes the payload, shorten the delay, or raise the retention.";
 
 const WITHIN_OUTLASTS_RETENTION =
-  "Must be shorter than events are kept, or an early follow-up would have expired by the deadline. Shorten it, or raise WEIR_RETENTION.";
+  "Must be shorter than events are kept, or an early follow-up would have expired by the deadline. Shorten it, or raise WEIR_RETENTION. With WEIR_RETENTION_SHORT, name the follow-up's source in its filter, and keep that source long enough.";
 
 const MAX_NAMED_SUBSCRIPTIONS = 5;
 
@@ -33,13 +33,15 @@ export async function checkCreation(
   db: Database,
   spec: SubscriptionSpec,
   since: bigint | undefined,
+  tenant: string | undefined,
 ): Promise<string[]> {
   await checkWithin(db, spec);
-  const warnings = await warnOfThinDelay(db, spec);
+  const events = selectionOf(tenant, spec.filter);
+  const warnings = await warnOfThinDelay(db, spec, events);
   if (spec.failureEvents) warnings.push(...(await warnOfUnfiltered(db, spec)));
   if (since === undefined) return warnings;
   if (spec.retry.maxAgeMs !== undefined) warnings.push(EXPIRES_BEHIND_CATCH_UP);
-  return [...warnings, ...(await warnOfShortHistory(db, since))];
+  return [...warnings, ...(await warnOfShortHistory(db, since, events))];
 }
 
 /**
@@ -52,9 +54,13 @@ export async function checkUpdate(
   spec: SubscriptionSpec,
 ): Promise<string[]> {
   const { key } = current;
-  if (spec.delayMs !== current.delayMs) await checkWithin(db, spec);
+  if (spec.delayMs !== current.delayMs || followUpFilterOf(spec) !== followUpFilterOf(current))
+    await checkWithin(db, spec);
   const warnings: string[] = [];
-  if (thinDelayOf(spec) > thinDelayOf(current)) warnings.push(...(await warnOfThinDelay(db, spec)));
+  if (thinDelayOf(spec) > thinDelayOf(current) || spec.filter !== current.filter)
+    warnings.push(
+      ...(await warnOfThinDelay(db, spec, selectionOf(current.tenant ?? undefined, spec.filter))),
+    );
   if (spec.failureEvents && !current.failureEvents)
     warnings.push(...(await warnOfUnfiltered(db, spec, current.id)));
   // No lock is needed, because a catch-up starts only with its subscription.
@@ -95,17 +101,27 @@ function thinDelayOf({ destination, delayMs }: SubscriptionSpec): number {
   return destination.kind === "webhook" && destination.format === "thin" ? (delayMs ?? 0) : 0;
 }
 
-async function warnOfThinDelay(db: Database, spec: SubscriptionSpec): Promise<string[]> {
-  return (await outlastsRetention(db, thinDelayOf(spec))) ? [THIN_OUTLASTS_RETENTION] : [];
+async function warnOfThinDelay(db: Database, spec: SubscriptionSpec, events: Selection): Promise<string[]> {
+  return (await outlastsRetention(db, thinDelayOf(spec), events)) ? [THIN_OUTLASTS_RETENTION] : [];
 }
 
-async function checkWithin(db: Database, { destination, delayMs = 0 }: SubscriptionSpec): Promise<void> {
-  if (destination.kind !== "follow-up" || !(await outlastsRetention(db, delayMs))) return;
+function followUpFilterOf({ destination }: SubscriptionSpec): string | undefined {
+  return destination.kind === "follow-up" ? destination.filter : undefined;
+}
+
+/** The first event needs no check, because its delivery keeps a copy. */
+async function checkWithin(db: Database, spec: SubscriptionSpec): Promise<void> {
+  const filter = followUpFilterOf(spec);
+  if (
+    filter === undefined ||
+    !(await outlastsRetention(db, spec.delayMs ?? 0, selectionOf(undefined, filter)))
+  )
+    return;
   throw invalidField("subscription.expect.within", "INVALID_REQUEST", WITHIN_OUTLASTS_RETENTION);
 }
 
-/** Whether an event of this moment may have expired after a delay. */
-async function outlastsRetention(db: Database, delayMs: number): Promise<boolean> {
+/** Whether a selected event of this moment may have expired after a delay. */
+async function outlastsRetention(db: Database, delayMs: number, events: Selection): Promise<boolean> {
   const now = Date.now();
-  return delayMs > 0 && (await readRetentionCutoff(db, now + delayMs)) >= BigInt(now) * 1_000n;
+  return delayMs > 0 && (await readRetentionCutoff(db, now + delayMs, events)) >= BigInt(now) * 1_000n;
 }

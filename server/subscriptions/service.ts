@@ -156,7 +156,7 @@ export function createSubscriptionService(
       fields.throwIfInvalid();
       const warnings = await withPermit(context, async () => {
         if (await findSubscription(database, ref)) throw alreadyExists(id);
-        return checkCreation(database, spec, since);
+        return checkCreation(database, spec, since, owner);
       });
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);
       if (validateOnly) {

@@ -1,4 +1,7 @@
+import { type RetentionRule, shortDaysOf } from "#core/retention/rule.ts";
+import { type RetentionPlan } from "#core/store/forecast.ts";
 import { type Task } from "#core/store/maintenance.ts";
+import { periodOfSize } from "#core/store/periods.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { recordSize } from "#postgres/retention/sizes.ts";
 
@@ -26,9 +29,26 @@ export function sizeTask({
     everyMs: 0,
     async run() {
       bytes = await readDatabaseSize(db);
-      const { age, drop } = await readRetention();
-      const retention = age && { age, drop, periods: (await maintenance.measurePeriods?.()) ?? [] };
-      await recordSize(db, bytes, { capacity, retention });
+      await recordSize(db, bytes, {
+        capacity,
+        retention: await measurePlan(maintenance, await readRetention()),
+      });
     },
   };
+}
+
+async function measurePlan(
+  store: WorkerContext["maintenance"],
+  rule: RetentionRule,
+): Promise<RetentionPlan | undefined> {
+  if (rule.age === undefined && rule.short === undefined) return undefined;
+  const days = (await store.short?.measureDays()) ?? [];
+  const { short: shortPeriods = [], long = [] } = Object.groupBy(days, ({ pattern }) =>
+    shortDaysOf(rule, pattern) === undefined ? "long" : "short",
+  );
+  if (rule.age === undefined) return { ...rule, periods: [], shortPeriods };
+  // The days of a source that has lost its short retention go with their month.
+  const leftOver = long.map(({ from, bytes }) => ({ ...periodOfSize(from, "month"), bytes }));
+  const periods = [...((await store.measurePeriods?.()) ?? []), ...leftOver];
+  return { ...rule, periods: periods.toSorted((a, b) => a.before - b.before), shortPeriods };
 }

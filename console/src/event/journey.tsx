@@ -24,7 +24,7 @@ export function isUnfinished({ stations, inFlight }: GetEventJourneyResponse): b
 
 /** An event's journey as a timeline. The first step shows its time, and later steps the time since then. */
 export function Journey({
-  journey: { stations, inFlight, unknown, truncated },
+  journey: { stations, inFlight, unknown, truncated, retention },
 }: {
   readonly journey: GetEventJourneyResponse;
 }) {
@@ -51,6 +51,7 @@ export function Journey({
           <StepItem key={index} step={inFlightStep(record)} />
         ))}
       </ol>
+      {retention !== undefined && <p className="muted">{retention}</p>}
       {unknown.map((text) => (
         <Notice key={text} tone="warning">
           {text}

@@ -22,6 +22,7 @@ export function Storage() {
         heldEvents,
         detachedPartitions,
         detachedBytes,
+        retention,
       }) => (
         <Details
           items={[
@@ -29,6 +30,7 @@ export function Storage() {
             ["Whole database", databaseBytes > 0n ? formatBytes(databaseBytes) : ""],
             ["Daily growth", formatBytes(bytesPerDay)],
             ["Oldest event", <Time key="oldest" value={oldestEventTime} />],
+            ["Retention", retention],
             ["Kept for deliveries", heldEvents > 0n ? plural(heldEvents, "expired event") : ""],
             [
               "Detached",

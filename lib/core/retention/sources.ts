@@ -43,9 +43,16 @@ export function covers(outer: string, inner: string): boolean {
   return matchesSource(outer, inner);
 }
 
+const SOURCE = { kind: "string", name: "source" } as const;
+
 /** The filter for the events whose source matches a pattern. */
 export function filterOfPattern(pattern: string): Filter {
-  const field = { kind: "string", name: "source" } as const;
-  if (pattern.endsWith("*")) return { kind: "glob", field, runs: [pattern.slice(0, -1), ""] };
-  return { kind: "compare", field, op: "=", value: { kind: "string", text: pattern } };
+  return pattern.endsWith("*")
+    ? { kind: "glob", field: SOURCE, runs: [pattern.slice(0, -1), ""] }
+    : filterOfSource(pattern);
+}
+
+/** The filter for the events of exactly one source. */
+export function filterOfSource(source: string): Filter {
+  return { kind: "compare", field: SOURCE, op: "=", value: { kind: "string", text: source } };
 }

@@ -50,6 +50,21 @@ test.each([
     expect(simulate(added, simulate(added, Infinity, age).peak + 30, age).warned).toBeUndefined();
 });
 
+test("counts the space that the short retention frees, also of the days to come", () => {
+  const now = START + 7 * DAY_MS;
+  const shortPeriods = Array.from({ length: 7 }, (_, day) => ({
+    from: START + day * DAY_MS,
+    before: START + (day + 1) * DAY_MS,
+    bytes: 9,
+  }));
+  const retention = { drop: false, short: { days: 7, sources: ["/a"] }, periods: [], shortPeriods };
+  const outlook = { now, bytes: 100, bytesPerDay: 10, retention };
+  expect(forecastFullDay({ ...outlook, capacity: 125 })).toBeUndefined();
+  expect(forecastFullDay({ ...outlook, capacity: 119.5 })).toBe(now + 10 * DAY_MS);
+  const days = Array.from({ length: 5 }, (_, day) => ({ lowestBytes: 100 + day, bytes: 110 + day }));
+  expect(dailyGrowth(days, retention)).toBe(10);
+});
+
 test("warns when traffic outgrows a retention", () => {
   expect(simulate((day) => (day < 100 ? 10 : 20), 555, { months: 0, days: 30 }).warned).toBe(110);
 });

@@ -1,3 +1,4 @@
+import { type RetentionRule, shortAge } from "../retention/rule.ts";
 import { type Age, subtractAge } from "./age.ts";
 import { periodAt, periodOfSize, type TimeSpan } from "./periods.ts";
 
@@ -6,11 +7,11 @@ export interface SizedPeriod extends TimeSpan {
   readonly bytes: number;
 }
 
-/** The workers' retention, and the periods in PostgreSQL that it will remove, oldest first. */
-export interface RetentionPlan {
-  readonly age: Age;
-  readonly drop: boolean;
+/** The rule in force, and the periods in PostgreSQL that it will remove, oldest first. */
+export interface RetentionPlan extends RetentionRule {
   readonly periods: readonly SizedPeriod[];
+  /** The days that the short retention will remove, once for each source pattern. Their space is not part of `periods`. */
+  readonly shortPeriods?: readonly SizedPeriod[];
 }
 
 /** The database's last and lowest size on one UTC day. */
@@ -28,9 +29,10 @@ const FORECAST_DAYS = 14;
  */
 export function dailyGrowth(days: readonly DailySize[], retention?: RetentionPlan): number | undefined {
   // Retention drops periods just after midnight, which is the day's lowest point.
+  const isDropping = retention !== undefined && (retention.drop || retention.short !== undefined);
   const added = days
     .slice(1)
-    .map(({ bytes, lowestBytes }, index) => bytes - (retention?.drop ? lowestBytes : days[index]!.bytes));
+    .map(({ bytes, lowestBytes }, index) => bytes - (isDropping ? lowestBytes : days[index]!.bytes));
   const limit = added.toSorted((a, b) => b - a)[2];
   if (limit === undefined) return undefined;
   return added.reduce((sum, bytes) => sum + Math.max(0, Math.min(bytes, limit)), 0) / added.length;
@@ -61,14 +63,32 @@ export function forecastFullDay({
   retention,
 }: Outlook): number | undefined {
   const { age, periods = [] } = retention?.drop ? retention : {};
+  const { short, shortPeriods = [] } = retention ?? {};
   const expiryOf = (period: TimeSpan): number => (age === undefined ? Infinity : expiryTime(period, age));
-  const changes = periods.map((period) => ({ time: expiryOf(period), bytes: -period.bytes }));
+  const shortExpiryOf = (period: TimeSpan): number =>
+    short === undefined ? Infinity : expiryTime(period, shortAge(short.days));
+  const shortShare = bytesPerDay === 0 ? 0 : Math.min(1, averageDay(shortPeriods, now) / bytesPerDay);
+  const changes = [
+    ...periods.map((period) => ({ time: expiryOf(period), bytes: -period.bytes })),
+    ...shortPeriods.map((period) => ({ time: shortExpiryOf(period), bytes: -period.bytes })),
+  ];
   for (let day = periodOfSize(now, "day").from; day <= now + FORECAST_DAYS * DAY_MS; day += DAY_MS) {
     const added = bytesPerDay * Math.min(1, (day + DAY_MS - now) / DAY_MS);
     const period = periods.find(({ from, before }) => from <= day && day < before) ?? periodAt(day, age, now);
-    changes.push({ time: day, bytes: added }, { time: expiryOf(period), bytes: -added });
+    changes.push(
+      { time: day, bytes: added },
+      { time: expiryOf(period), bytes: -added * (1 - shortShare) },
+      { time: shortExpiryOf(periodOfSize(day, "day")), bytes: -added * shortShare },
+    );
     const size = changes.reduce((sum, change) => (change.time <= day ? sum + change.bytes : sum), bytes);
     if (size >= capacity) return day;
   }
   return undefined;
+}
+
+/** The bytes of an average day, among the days that have ended. */
+function averageDay(days: readonly SizedPeriod[], now: number): number {
+  const ended = days.filter(({ before }) => before <= now);
+  const count = new Set(ended.map(({ from }) => from)).size;
+  return count === 0 ? 0 : ended.reduce((sum, { bytes }) => sum + bytes, 0) / count;
 }

@@ -1,7 +1,6 @@
-import { subtractAge } from "#core/store/age.ts";
+import { KEEP_FOREVER, type RetentionRule } from "#core/retention/rule.ts";
 import { dailyGrowth, type DailySize, type RetentionPlan } from "#core/store/forecast.ts";
 
-import { INFINITE_MICROS } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 
@@ -50,17 +49,8 @@ export async function readSizeTrend(db: Database, signal?: AbortSignal): Promise
   return { capacity, retention, bytesPerDay: dailyGrowth(days.slice(0, -1), retention) };
 }
 
-/** Reads how long events are kept according to the last worker that recorded it, however long ago that was. */
-export async function readLastRetention(db: Database): Promise<RetentionPlan["age"] | undefined> {
+/** Reads the rule in force according to the last worker that recorded it, however long ago that was. */
+export async function readLastRetention(db: Database): Promise<RetentionRule> {
   const text = "select retention from admin.database_size order by day desc limit 1";
-  return (await read<Pick<Row, "retention">>(db, { text }))[0]?.retention?.age;
-}
-
-/**
- * The event time, in microseconds since 1970, before which the workers' retention may have removed events by the time `atMs`.
- * Without a retention, it is earlier than any event.
- */
-export async function readRetentionCutoff(db: Database, atMs: number): Promise<bigint> {
-  const age = await readLastRetention(db);
-  return age ? BigInt(subtractAge(new Date(atMs), age).getTime()) * 1_000n : -INFINITE_MICROS;
+  return (await read<Pick<Row, "retention">>(db, { text }))[0]?.retention ?? KEEP_FOREVER;
 }

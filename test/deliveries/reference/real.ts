@@ -204,7 +204,7 @@ export async function createRealSubscription(
     id: topic,
     key,
     receiver,
-    warnings: await checkCreation(db, values, history.length === 0 ? undefined : since),
+    warnings: await checkCreation(db, values, history.length === 0 ? undefined : since, undefined),
     checkUpdate: (changes) => current().then((before) => checkUpdate(db, before, { ...before, ...changes })),
     update,
     statuses: async () => new Map((await rows()).map((row) => [row.event_id, row.status])),

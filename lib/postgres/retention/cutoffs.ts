@@ -1,0 +1,63 @@
+import { joinFilters } from "#core/filter/conjuncts.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
+import { restrictFilter } from "#core/filter/restrict.ts";
+import { conditionsOf, type Filter } from "#core/filter/tree.ts";
+import { mayMatchEvents } from "#core/retention/may-match.ts";
+import { shortAge, shortDaysOf } from "#core/retention/rule.ts";
+import { type Age, subtractAge } from "#core/store/age.ts";
+
+import { INFINITE_MICROS } from "../db/encoding/columns.ts";
+import { ormRead } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { readVisibility } from "../event-types/public-types.ts";
+import { listShortParts } from "./short-parts.ts";
+import { readLastRetention } from "./sizes.ts";
+
+/** Stands for the types that a filter does not name. No event has an empty type. */
+const UNNAMED_TYPE = "";
+
+/** The events that a subscription or a command is about. */
+export interface Selection {
+  readonly filter: Filter | undefined;
+  /** The subscription's owner, who must learn nothing about types that are not public. */
+  readonly tenant: string | undefined;
+}
+
+/** Selects the events that match all of some stored filters. A filter that cannot be read matches every event. */
+export function selectionOf(tenant: string | undefined, ...filters: readonly string[]): Selection {
+  const trees = filters.map(parseStoredFilter).flatMap((parsed) => (parsed.ok ? (parsed.value ?? []) : []));
+  return { filter: joinFilters("and", trees), tenant };
+}
+
+/**
+ * The event time, in microseconds since 1970, before which the workers' retention may have removed selected events by the
+ * time `atMs`. Without a retention, it is earlier than any event.
+ *
+ * Any source may send any type, but a selection of orders by their type alone should not count as telemetry. So such a
+ * selection has the short retention only once that has removed an event of its type.
+ */
+export async function readRetentionCutoff(
+  db: Database,
+  atMs: number,
+  { filter, tenant }: Selection,
+): Promise<bigint> {
+  const rule = await readLastRetention(db);
+  const cutoffOf = (age: Age): bigint => BigInt(subtractAge(new Date(atMs), age).getTime()) * 1_000n;
+  const long = rule.age === undefined ? -INFINITE_MICROS : cutoffOf(rule.age);
+  if (rule.short === undefined) return long;
+
+  const visible = restrictFilter(filter, await readVisibility(ormRead(db), tenant));
+  const parts = (await listShortParts(db)).filter(({ pattern }) => shortDaysOf(rule, pattern) !== undefined);
+  const mayMatchRemoved = parts.some(({ pattern, removedTypes: types }) =>
+    mayMatchEvents(visible, { pattern, types }),
+  );
+  const types = filter !== undefined && namesSource(filter) ? "any" : [UNNAMED_TYPE];
+  const mayMatchNew = rule.short.sources.some((pattern) => mayMatchEvents(filter, { pattern, types }));
+  return mayMatchRemoved || mayMatchNew ? cutoffOf(shortAge(rule.short.days)) : long;
+}
+
+function namesSource(filter: Filter): boolean {
+  return conditionsOf(filter, { skipNegated: true }).some(
+    (each) => "field" in each && each.field.kind === "string" && each.field.name === "source",
+  );
+}
