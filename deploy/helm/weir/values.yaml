@@ -25,8 +25,10 @@ settings:
 #  WEIR_JWT_ISSUER: https://issuer.example/
 #  WEIR_JWT_AUDIENCE: https://weir.example.com
 # Events are kept forever unless these are set (docs/operating/retention.md). Set them here, because the migration job needs them too.
-#  WEIR_RETENTION: 30d
+#  WEIR_RETENTION: 13mo
 #  WEIR_RETENTION_DROP: true
+#  WEIR_RETENTION_SHORT: 7d
+#  WEIR_RETENTION_SHORT_SOURCES: /api,/devices/*
 
 server:
   # null leaves the number to an autoscaler. The same holds for the workers and the portal.
