@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
 import { encodeUtf8 } from "../encoding/utf8.ts";
-import { covers, isSourcePattern, matchesSource, patternOf, rangeOf } from "./sources.ts";
+import { covers, isSourcePattern, matchesSource, rangeOf } from "./sources.ts";
 
 const PATTERNS = ["/a", "/a*", "/a/*", "/a/b", "/a~*", "/ä", "/ä/*", "/😀/*"];
 const SOURCES = [
@@ -33,7 +33,6 @@ test.each(PATTERNS)(
     const inRange = SOURCES.filter((each) => compareBytes(from, each) <= 0 && compareBytes(each, before) < 0);
     expect(isSourcePattern(pattern)).toBe(true);
     expect(inRange).toEqual(SOURCES.filter((each) => matchesSource(pattern, each)));
-    expect(patternOf({ from, before })).toBe(pattern);
   },
 );
 

@@ -28,11 +28,6 @@ export function rangeOf(pattern: string): SourceRange {
   return { from: prefix, before: prefix.slice(0, -1) + next };
 }
 
-/** The pattern for which {@link rangeOf} gave a range. */
-export function patternOf({ from, before }: SourceRange): string {
-  return before === `${from}\u0001` ? from : `${from}*`;
-}
-
 /** Whether a pattern matches a source, which is whether the source is in the pattern's range. */
 export function matchesSource(pattern: string, source: string): boolean {
   return pattern.endsWith("*") ? source.startsWith(pattern.slice(0, -1)) : source === pattern;
