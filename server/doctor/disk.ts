@@ -1,6 +1,7 @@
 import { formatBytes } from "#core/byte-size.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { openDoctorPool } from "#postgres/diagnose.ts";
+import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { readSizeTrend } from "#postgres/retention/sizes.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
@@ -24,12 +25,9 @@ export async function checkDisk({
       ? "its growth will be known when workers have run for four days"
       : `gains ${formatBytes(trend.bytesPerDay)} a day`;
   const message = `The database takes ${formatBytes(await readDatabaseSize(db))}, and ${growth}.`;
-  const limit =
-    database.capacity ??
-    trend.capacity ??
-    maintenance.retention.age ??
-    maintenance.retention.short ??
-    trend.retention;
+  // Before the migrations of an upgrade, there is no confirmed rule to read.
+  const rule = await readRuleInForce(db, maintenance.retention).catch(() => maintenance.retention);
+  const limit = database.capacity ?? trend.capacity ?? rule.age ?? rule.short ?? trend.retention;
   if (limit !== undefined) return [{ check, status: "ok", message }];
   const remedy =
     "To be warned before the disk is full, set WEIR_DATABASE_CAPACITY, such as to 10GB. To delete old events, set WEIR_RETENTION and WEIR_RETENTION_DROP=true.";

@@ -35,14 +35,14 @@ const MAX_COUNTED = 10_000_000;
 export async function confirmRetention({ db, events, own, only, say, ask }: Confirmation): Promise<void> {
   const settings = formatSettings(own);
   const confirmed = (await readConfirmedRule(db))?.rule ?? own;
-  say(`Settings:        ${settings || "no WEIR_RETENTION"}`);
-  say(`With them, Weir  ${describeRule(own)}.`);
+  say(`Settings: ${settings || "no retention"}`);
+  say(`With these settings, Weir ${describeRule(own)}.`);
   const shortenings = listShortenings(confirmed, own, new Date());
   if (shortenings.length === 0)
     return say(
       "\nThese settings need no consent. If the workers have others, run this again with the workers' settings.",
     );
-  say(`Until now, Weir  ${describeRule(confirmed)}.\n`);
+  say(`With the confirmed settings, it ${describeRule(confirmed)}.\n`);
   for (const shortening of shortenings) say(await describeEffect(events, shortening));
   if (only !== undefined && formatSettings(parseSettings(only)) !== settings)
     throw new OperatorError(
