@@ -1,0 +1,198 @@
+import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+
+import { formatEventName } from "#core/event-name.ts";
+import { Stage } from "#gen/weir/v1/event_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+
+import { readRows, runCli } from "../support/cli/status.ts";
+import { millis } from "../support/deliveries/fixture.ts";
+import { createApplication, markAsPublished, record } from "../support/outbox/application.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import { type Installation, startInstallation } from "../support/server/tenant-installation.ts";
+import { DAY_MS, maintain, MONTH, noonOf, shortRule } from "./fixture.ts";
+
+// What Weir tells its users after the short retention has removed an old reading, and kept an order of the same day.
+
+const soon = { timeout: 60_000, interval: 200 };
+const OLD = new Date(noonOf(2)).toISOString();
+const SINCE = `time >= "${new Date(MONTH).toISOString()}"`;
+const stack = new AsyncDisposableStack();
+let site: Installation;
+let db: Database;
+let shop: Awaited<ReturnType<typeof createApplication>>;
+let callers: Readonly<Record<"operator" | "narrow" | "tenant" | "viewer", Clients>>;
+let expiredAt: string;
+
+const event = (source: string, type: string, id: string, time: string) =>
+  sketch({ source, type, id, time, tenant: "acme" }, '{"amount": 1}');
+
+beforeAll(async () => {
+  shop = stack.use(await createApplication());
+  site = stack.use(
+    await startInstallation(["order", "reading"], {
+      WEIR_WORKER_ROLES: "persist",
+      WEIR_TIME_BEHIND: "200d",
+      WEIR_OUTBOXES: `shop=${shop.relayUrl}`,
+    }),
+  );
+  const { weir, operator } = site;
+  db = stack.use(openDatabase(weir.databaseUrl));
+  await maintain(db, shortRule(7, "/devices/*"), noonOf(2));
+  const now = new Date().toISOString();
+  await site.publish(
+    event("/shop", "order", "old", OLD),
+    event("/devices/1", "heartbeat", "hidden", OLD),
+    event("/devices/1", "reading", "new", now),
+  );
+  const old = toMessage(event("/devices/1", "reading", "old", OLD));
+  const { topic, partition, offset } = (
+    await operator.ingest.createEvent({ event: old, waitFor: Stage.STORED })
+  ).receipt!.position!;
+  expiredAt = `${topic}/${partition}/${offset}`;
+  await weir.startWorker({
+    WEIR_WORKER_ROLES: "maintain",
+    WEIR_RETENTION: "13mo",
+    WEIR_RETENTION_DROP: "true",
+    WEIR_RETENTION_GRACE: "0s",
+    WEIR_RETENTION_SHORT: "7d",
+    WEIR_RETENTION_SHORT_SOURCES: "/devices/*",
+  });
+  // A worker records its rule after it has applied it.
+  await vi.waitUntil(async () => (await operator.accounting.getStorage({})).retention !== "", soon);
+  const viewer = await operator.tenants.createViewerToken({ parent: "tenants/acme", filter: "id:*" });
+  callers = {
+    operator,
+    narrow: createClients(weir.baseUrl, await weir.token({ scope: "events.read:order events.read:reading" })),
+    tenant: site.acme,
+    viewer: createClients(weir.baseUrl, viewer.secret),
+  };
+});
+afterAll(() => stack.disposeAsync());
+
+async function sum({ search }: Clients, filter: string) {
+  const { message } = (await Array.fromAsync(search.aggregateEvents({ filter, sum: "data.amount" }))).at(-1)!;
+  if (message.case !== "result") throw new Error("The last message has no result.");
+  const { count, complete, keptSince } = message.value;
+  return { count: Number(count), complete, keptSince: keptSince && timestampMs(keptSince) };
+}
+
+describe.each(["operator", "narrow", "tenant", "viewer"] as const)("for the token of the %s", (name) => {
+  test.each(["", "type = reading", 'source = "/devices/1"'])(
+    "a sum of expired telemetry is incomplete: %j",
+    async (filter) => {
+      const { complete, keptSince } = await sum(callers[name], `${SINCE} ${filter}`);
+      expect(complete).toBe(false);
+      const sinceThen = `time >= "${new Date(keptSince!).toISOString()}" type = reading`;
+      expect(await sum(callers[name], sinceThen)).toMatchObject({ count: 1, complete: true });
+    },
+  );
+
+  test.each(["type = order", 'source = "/shop"', 'source != "/devices/*" type != "weir.*"'])(
+    "a sum of old orders is complete: %s",
+    async (filter) => {
+      expect(await sum(callers[name], `${SINCE} ${filter}`)).toEqual({
+        count: 1,
+        complete: true,
+        keptSince: undefined,
+      });
+    },
+  );
+
+  test("a sum that ends before the short retention began is complete", async () => {
+    const [from, before] = [MONTH - DAY_MS, MONTH].map((time) => new Date(time).toISOString());
+    expect(await sum(callers[name], `time >= "${from}" time < "${before}"`)).toMatchObject({
+      complete: true,
+    });
+  });
+});
+
+test("only the operator learns when events expired, and that those of a hidden type did", async () => {
+  expect((await sum(callers.operator, `${SINCE} type = heartbeat`)).keptSince).toBe(MONTH + 2 * DAY_MS);
+  for (const caller of [callers.narrow, callers.tenant, callers.viewer]) {
+    expect((await sum(caller, `${SINCE} type = heartbeat`)).complete).toBe(true);
+    expect((await sum(caller, SINCE)).keptSince).toBeGreaterThan(Date.now() - 9 * DAY_MS);
+  }
+});
+
+test("weir where names the rule of a stored event, and of an expired one", async () => {
+  const where = async (...args: string[]): Promise<string> => {
+    const { stdout, stderr } = await runCli(site.weir, "where", ...args);
+    return stdout + stderr;
+  };
+  const short = "The short retention applies: Weir deletes the events of /devices/* after 7 days.";
+  expect(await where("/devices/1", "new")).toContain(short);
+  expect(await where("/devices/1", "old", "--at", expiredAt)).toContain(short);
+  expect(await where("/shop", "old")).toContain(
+    "The long retention applies: Weir deletes events after 13 months.",
+  );
+  expect(await where("/devices/1", "old")).toContain(
+    "the short retention has removed events of /devices/* from before",
+  );
+  expect(await where("/shop", "unknown")).not.toContain("expired");
+  const name = formatEventName("/devices/1", "new");
+  expect((await site.acme.search.getEventJourney({ name })).retention).toBeUndefined();
+});
+
+test("weir status names the rule, and counts the space that each retention will free", async () => {
+  const rows = await readRows(site.weir);
+  expect(rows["storage"]).toContain(
+    "Weir deletes the events of /devices/* after 7 days, and deletes other events after 13 months.",
+  );
+  expect(rows["retention"]).toMatch(
+    /The short retention will free [1-9][\d.]* KiB on \d{4}-\d\d-\d\d\. Retention will free/,
+  );
+});
+
+test("a resend brings back an old order, and leaves out expired telemetry", async () => {
+  await record(shop.app, { source: "/shop", id: "order", time: OLD });
+  await record(shop.app, { source: "/devices/1", id: "expired", time: OLD });
+  await record(shop.app, { source: "/devices/1", id: "recent", time: new Date().toISOString() });
+  await markAsPublished(shop.owner, { topic: site.weir.topic, partition: 0, offset: 1_000 }, "0s");
+  await runCli(site.weir, "outbox", "resend", "shop", "--since", "now-1h", "--yes");
+  const { rows } = await shop.owner.query("select id from weir.outbox order by seq");
+  expect(rows).toEqual([{ id: "order" }, { id: "recent" }]);
+});
+
+describe("a subscription", () => {
+  type Request = Parameters<Clients["subscriptions"]["createSubscription"]>[0];
+  const validate = ({ subscriptions }: Clients, request: Request) =>
+    subscriptions.createSubscription({
+      ...request,
+      subscriptionId: "checked",
+      validateOnly: true,
+    } as Request);
+
+  test.each([
+    ["operator", "", true],
+    ["operator", "type = heartbeat", true],
+    ["operator", 'type = unseen source = "/devices/2"', true],
+    ["operator", "type = order", false],
+    ["operator", 'source = "/shop"', false],
+    ["tenant", "type = reading", true],
+    ["tenant", "type = heartbeat", false],
+  ] as const)(
+    "of the %s with the filter %j is warned that its history is short: %s",
+    async (name, filter, isWarned) => {
+      const subscription = { filter, destination: { case: "pull", value: {} } } as const;
+      const { warnings } = await validate(callers[name], { subscription, startTime: timestampFromMs(MONTH) });
+      expect(warnings.join().includes("further back than events are kept")).toBe(isWarned);
+    },
+  );
+
+  test("may wait a month for a payment, but not for a reading", async () => {
+    const expecting = (filter: string) =>
+      validate(site.operator, {
+        subscription: {
+          filter: "type = order",
+          expect: { filter, match: "subject", within: millis(30 * DAY_MS) },
+        },
+      });
+    await expecting("type = payment");
+    expect((await rejectionOf(expecting("type = reading"))).message).toContain(
+      "Must be shorter than events are kept",
+    );
+  });
+});
