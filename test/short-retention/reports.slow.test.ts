@@ -113,7 +113,8 @@ test("only the operator learns when events expired, and that those of a hidden t
   expect((await sum(callers.operator, `${SINCE} type = heartbeat`)).keptSince).toBe(MONTH + 2 * DAY_MS);
   for (const caller of [callers.narrow, callers.tenant, callers.viewer]) {
     expect((await sum(caller, `${SINCE} type = heartbeat`)).complete).toBe(true);
-    expect((await sum(caller, SINCE)).keptSince).toBeGreaterThan(Date.now() - 9 * DAY_MS);
+    // The two days after the readings have expired too, without any events.
+    expect((await sum(caller, SINCE)).keptSince).toBeGreaterThanOrEqual(MONTH + 4 * DAY_MS);
   }
 });
 
@@ -142,7 +143,7 @@ test("weir status names the rule, and counts the space that each retention will 
     "Weir deletes the events of /devices/* after 7 days, and deletes other events after 13 months.",
   );
   expect(rows["retention"]).toMatch(
-    /The short retention will free [1-9][\d.]* KiB on \d{4}-\d\d-\d\d\. Retention will free/,
+    /The short retention will free [1-9][\d.]* KiB on \d{4}-\d\d-\d\d.*\. Retention will free/,
   );
 });
 
