@@ -49,7 +49,7 @@ test("13d in place of 13mo deletes nothing, and is a problem until the operator 
     .toMatch(/WEIR_RETENTION=13d .* deletes events after 13 months\..* retention confirm$/);
   expect(await confirm()).toMatchObject({
     code: 1,
-    stdout: expect.stringMatching(/after 13 days[^]*after 13 months[^]*: 1 \(about .*delete them for good/),
+    stdout: expect.stringMatching(/after 13 days[^]*after 13 months[^]*for good .* already: 1 \(about /),
     stderr: "Nothing was changed. To go ahead, add --yes.\n",
   });
   expect(await confirm("--yes", "--only", "WEIR_RETENTION=30d WEIR_RETENTION_DROP=true")).toMatchObject({

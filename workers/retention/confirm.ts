@@ -57,20 +57,14 @@ export async function confirmRetention({ db, events, own, only, say, ask }: Conf
 
 async function describeEffect(events: Confirmation["events"], shortening: Shortening): Promise<string> {
   const { age, drop, pattern } = shortening;
-  const days = describeAge(age);
+  const action = `${drop ? "delete" : "detach"} ${pattern === undefined ? "every event" : "the events of these sources"}`;
+  const effect = `Weir would ${action}${drop ? " for good" : ""} after ${describeAge(age)}.`;
   if (pattern !== undefined) {
-    const amount = await describeAmount(events, shortening);
-    return (
-      `Stored events of ${pattern}: ${amount}. Weir would delete the events of these sources for good once they are ${days} old. ` +
-      "Those from before these sources got a short retention keep the long retention."
-    );
+    const exception = "Those from before a source first got the short retention keep the long one.";
+    return `Stored events of ${pattern}: ${await describeAmount(events, shortening)}. ${effect} ${exception}`;
   }
   const before = periodOfSize(subtractAge(new Date(), age).getTime(), "day").from;
-  const day = new Date(before).toISOString().slice(0, "YYYY-MM-DD".length);
-  return (
-    `Stored events from before ${day}: ${await describeAmount(events, shortening, before)}. ` +
-    `Weir would ${drop ? "delete them for good" : "detach them"}, and every other event once it is ${days} old.`
-  );
+  return `${effect} Stored events that are that old already: ${await describeAmount(events, shortening, before)}.`;
 }
 
 async function describeAmount(

@@ -15,7 +15,7 @@ export const DATABASE = defineGroup({
       unit: "URL",
       secret: true,
       description:
-        "The database URL, such as postgres://user:password@host:5432/weir. Add ?sslmode=verify-full for TLS. If unset, the commands serve, migrate, doctor and keys --local read DATABASE_URL.",
+        "The database URL, such as postgres://user:password@host:5432/weir. Add ?sslmode=verify-full for TLS. If unset, the commands serve, migrate, doctor, retention and keys --local read DATABASE_URL.",
     },
     ca: {
       name: "WEIR_DATABASE_CA",
