@@ -40,7 +40,7 @@ beforeAll(async () => {
   );
   const { weir, operator } = site;
   db = stack.use(openDatabase(weir.databaseUrl));
-  await maintain(db, shortRule(7, "/devices/*"), noonOf(2));
+  for (const time of [Date.now(), noonOf(2)]) await maintain(db, shortRule(7, "/devices/*"), time);
   const now = new Date().toISOString();
   await site.publish(
     event("/shop", "order", "old", OLD),
@@ -143,7 +143,7 @@ test("weir status names the rule, and counts the space that each retention will 
     "Weir deletes the events of /devices/* after 7 days, and deletes other events after 13 months.",
   );
   expect(rows["retention"]).toMatch(
-    /The short retention will free [1-9][\d.]* KiB on \d{4}-\d\d-\d\d.*\. Retention will free/,
+    /The short retention will free [1-9][\d.]* KiB on \d{4}-\d\d-\d\d\. Retention will free/,
   );
 });
 

@@ -104,11 +104,11 @@ export async function endPartsAt(tx: Tx, partition: string, end: number): Promis
 }
 
 const MEASURE = `
-select pattern, ${millisSql("coalesce(day, starts)")} as from, ${millisSql("coalesce(day, starts) + interval '24 hours'")} as before,
+select pattern, ${millisSql("coalesce(day, ends - interval '24 hours')")} as from, ${millisSql("coalesce(day + interval '24 hours', ends)")} as before,
   sum(pg_total_relation_size(leaf.oid))::float8 as bytes
 from ${PARTS}, lateral ${TABLES_OF_PART} where pg_relation_size(leaf.oid) > 0 group by 1, 2, 3 order by 2, 1`;
 
-/** Implements `ShortMaintenance.measureDays`. A late table counts towards the first day of its part. */
+/** Implements `ShortMaintenance.measureDays`. A late table counts towards the last day of its part, because only then is it dropped. */
 export function measureShortDays(db: Database): Promise<readonly SizedShortDay[]> {
   return read<SizedShortDay>(db, { text: MEASURE });
 }
