@@ -16,16 +16,20 @@ function hasNss(): boolean {
   return error === undefined && stdout.includes("libnss3.so");
 }
 
+async function unpack(): Promise<string> {
+  const packed = await import("@sparticuz/chromium");
+  return packed.default.executablePath();
+}
+
 export async function launchChromium(options: LaunchOptions = {}): Promise<Browser> {
-  const executablePath = INSTALLED ?? (await (await import("@sparticuz/chromium")).default.executablePath());
   // The sandbox does not work as root. The package's default arguments would disable CORS checks.
   // Without a GPU, Chromium would emulate one, which takes more CPU than drawing in software.
   const args = ["--no-sandbox", "--font-render-hinting=none", "--disable-gpu", ...(options.args ?? [])];
   for (let tries = 1; ; tries += 1) {
     try {
-      return await chromium.launch({ ...options, executablePath, args });
+      return await chromium.launch({ ...options, executablePath: INSTALLED ?? (await unpack()), args });
     } catch (error) {
-      // Another test file may still be unpacking the executable.
+      // Another test file may still be unpacking the executable and its fonts.
       if (tries === LAUNCH_TRIES) throw error;
       await sleep(500);
     }
