@@ -134,6 +134,11 @@ const THIS_CHECKOUT_ONLY: readonly Benchmark[] = [
   },
   { name: "serve", measures: "The peak memory of weir serve", load: () => import("./pipeline/serve.ts") },
   {
+    name: "short",
+    measures: "What a short retention costs storing and searches, and the pauses while a day expires",
+    load: () => import("./short-retention/run.ts"),
+  },
+  {
     name: "single",
     measures: "The highest rate of weir serve with one event in each request",
     load: () => import("./pipeline/single.ts"),

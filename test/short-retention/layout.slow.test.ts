@@ -6,12 +6,20 @@ import { KEEP_FOREVER } from "#core/retention/rule.ts";
 import { periodOfSize } from "#core/store/periods.ts";
 import { createEventStore, measureEvents } from "#event-store/postgres/index.ts";
 import { listPartitions } from "#event-store/postgres/partitions/catalog.ts";
+import { timeIsIn } from "#event-store/postgres/partitions/tables.ts";
 import { measurePartitions } from "#event-store/postgres/partitions/usage.ts";
 import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
-import { dayTable, listAttachedParts, measureShortDays } from "#event-store/postgres/short/catalog.ts";
+import {
+  dayTable,
+  endPartsAt,
+  listAttachedParts,
+  measureShortDays,
+} from "#event-store/postgres/short/catalog.ts";
+import { createDays } from "#event-store/postgres/short/layout.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
 import { findShortPart, listShortParts } from "#postgres/retention/short-parts.ts";
 
 import { runStoreCommand } from "../support/cli/store-command.ts";
@@ -137,6 +145,30 @@ test("a month with events ends early for each new source, and those events keep 
   expect(await patternsById(db)).toEqual(long);
 });
 
+test("a worker that was killed while it ended a month early leaves no constraint on a new day table", async () => {
+  const db = await openTestDatabase();
+  await maintain(db, RULE, noonOf(10));
+  await append(db, { id: "first", source: "/api", time: noonOf(10) });
+  const [part] = await listAttachedParts(db.pool);
+  await db.pool.query(
+    `alter table events.${part!.partition} add constraint ends_early check (${timeIsIn({ from: MONTH, before: noonOf(11) })}) not valid`,
+  );
+  expect(await createDays(db, RULE.short!, noonOf(11))).toEqual([]);
+  await maintain(db, RULE, noonOf(11));
+  await append(db, { id: "later", source: "/api", time: noonOf(13) });
+  expect(await patternsById(db)).toEqual({ first: "/api", later: "/api" });
+});
+
+test("a month does not end before a day table that has an event", async () => {
+  const db = await openTestDatabase();
+  await maintain(db, RULE, noonOf(10));
+  await append(db, { id: "ahead", source: "/api", time: noonOf(12) });
+  const [part] = await listAttachedParts(db.pool);
+  await expect(transaction(db, (tx) => endPartsAt(tx, part!.partition, MONTH + 11 * DAY_MS))).rejects.toThrow(
+    "has events",
+  );
+});
+
 test("a worker removes only the parts that its rule covers whole", async () => {
   const db = await openTestDatabase();
   await maintain(db, RULE, noonOf(10));
@@ -234,7 +266,7 @@ test("sizes, statistics and the term index cover the tables below a month", asyn
   const [period] = (await storeStatistics(db)).periods;
   expect(period).toMatchObject({ from: MONTH, rows: 4_500 });
   const common =
-    "select most_common_vals::text::text[] as sources from pg_stats where inherited and attname = 'source'";
+    "select most_common_vals::text::text[] as sources from pg_stats where tablename ~ '^event_2' and attname = 'source'";
   expect((await db.pool.query(common)).rows).toEqual([{ sources }]);
   const [days, months] = [await measureShortDays(db), await measurePartitions(db)];
   expect(days.map(({ pattern, from }) => [pattern, dayNumber(from)])).toEqual([
