@@ -7,7 +7,7 @@ import { alternate, printRatio } from "../support/rounds.ts";
 import { spreadOf } from "../support/statistics.ts";
 import { installWith } from "./installation.ts";
 
-const BATCHES_PER_ROUND = 160;
+const BATCHES_PER_ROUND = 100;
 const SEARCHES_PER_ROUND = 30;
 const MAX_EXTRA_MS = 2;
 const WITHOUT = "without the short retention";

@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
 import { listAttachedParts } from "#event-store/postgres/short/catalog.ts";
 
@@ -11,8 +13,8 @@ export const SHORT_SOURCES = ["/acme/shops/1*", "/acme/shops/2*"] as const;
 
 const LONG = { WEIR_RETENTION: "13mo", WEIR_RETENTION_DROP: "true" };
 const SHORT = { WEIR_RETENTION_SHORT: "7d", WEIR_RETENTION_SHORT_SOURCES: SHORT_SOURCES.join(",") };
-/** A worker prepares the current month and three more. */
-const DIVIDED_MONTHS = 4;
+const END_CONNECTIONS = `select count(pg_terminate_backend(pid, 5000)) from pg_stat_activity
+  where application_name like 'weir %' and application_name <> 'weir bench'`;
 
 /** Starts `weir serve` with a year's table partitions, and with or without a short retention of a week. */
 export async function installWith(retention: "long" | "long and short"): Promise<Installation> {
@@ -23,8 +25,10 @@ export async function installWith(retention: "long" | "long and short"): Promise
   const today = Temporal.Now.plainDateISO("UTC");
   for (let months = 1; months <= 12; months++)
     await ensureMonthlyPartition(db, today.subtract({ months }).toPlainYearMonth().toString());
-  const parts = retention === "long" ? 0 : DIVIDED_MONTHS * SHORT_SOURCES.length;
-  await poll(async () => (await listAttachedParts(db.pool)).length === parts, 100);
+  await poll(async () => retention === "long" || (await listAttachedParts(db.pool)).length > 0, 100);
+  // A connection counts the tables when it opens, to limit its prepared statements.
+  await weir.query(END_CONNECTIONS);
+  await sleep(3_000);
   stack.move();
   return weir;
 }

@@ -12,7 +12,7 @@ export async function run(args: readonly string[]): Promise<void> {
     args: [...args],
     options: {
       only: { type: "string" },
-      rounds: { type: "string", default: "5" },
+      rounds: { type: "string", default: "7" },
       events: { type: "string", default: "1000000" },
     },
   });

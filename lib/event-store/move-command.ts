@@ -1,5 +1,6 @@
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { rejectCopy } from "#postgres/restores/copies.ts";
+import { readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
 import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { loadConfig } from "#runtime/config.ts";
@@ -125,7 +126,7 @@ export async function runStoreCommand(
   }
   if (command === "cancel" && begun === undefined) return say("There is no move to cancel.");
 
-  if (command !== "cancel" && (await oldStore.usesShortRetention(db)))
+  if (command !== "cancel" && (await readConfirmedRule(db))?.rule.short !== undefined)
     throw new OperatorError(
       "OpenSearch has no short retention. To move anyway, first restart the workers without WEIR_RETENTION_SHORT and WEIR_RETENTION_SHORT_SOURCES.",
     );

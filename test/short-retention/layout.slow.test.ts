@@ -19,7 +19,9 @@ import {
 } from "#event-store/postgres/short/catalog.ts";
 import { createDays } from "#event-store/postgres/short/layout.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { inspectConnection, withOwnConnection } from "#postgres/db/sessions/connection.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { adoptRule } from "#postgres/retention/confirmed-rule.ts";
 import { findShortPart, listShortParts } from "#postgres/retention/short-parts.ts";
 
 import { runStoreCommand } from "../support/cli/store-command.ts";
@@ -71,19 +73,36 @@ test("without the setting, the tables and the minimum version stay as they are",
   expect(await minimumVersion(db)).toBe("0.13.0");
 });
 
-test("several workers divide the empty months once, which ends rollback and keeps the events from moving", async () => {
+test("several workers divide the empty month once, which ends rollback and keeps the events from moving", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   const move = (): Promise<string> => runStoreCommand(database.url, { env: {} }, "move");
   await Promise.all([maintain(db, RULE, noonOf(10)), maintain(db, RULE, noonOf(10))]);
   expect(await partsOfMonth(db)).toEqual(["/api from 1: 8 9 10 11 12", "/devices/* from 1: 8 9 10 11 12"]);
   expect(await minimumVersion(db)).toBe("0.14.0");
+  await adoptRule(db, RULE, undefined);
   await expect(move()).rejects.toThrow("OpenSearch has no short retention");
 
   await maintain(db, KEEP_FOREVER, noonOf(10));
   expect(await countDividedTables(db)).toBe(0);
   expect(await listShortParts(db)).toEqual([]);
+  await adoptRule(db, KEEP_FOREVER, RULE);
   await expect(move()).rejects.toThrow(/OpenSearch needs Kafka|Set WEIR_OPENSEARCH_URL/);
+});
+
+test("the next month is divided a week before it begins, and a connection counts the tables that have rows", async () => {
+  await using database = await createTestDatabase();
+  await using db = openDatabase(database.url);
+  const rule = shortRule(1, "/api");
+  await maintain(db, rule, MONTH_END - 7 * DAY_MS - 1);
+  expect(await listShortParts(db)).toMatchObject([{ before: MONTH_END }]);
+  await maintain(db, rule, MONTH_END - 7 * DAY_MS);
+  expect(await listShortParts(db)).toMatchObject([{ before: MONTH_END }, { from: MONTH_END }]);
+  const { partitions } = await withOwnConnection(database.url, "test", 30_000, (client) =>
+    inspectConnection(client, database.url, 30_000),
+  );
+  const leaves = await db.pool.query("select from pg_partition_tree('events.event') where isleaf");
+  expect(partitions["events.event"]).toBe(leaves.rowCount);
 });
 
 test("a pattern with quotes and backslashes matches only its own sources", async () => {
@@ -226,6 +245,13 @@ test("a month's parts go with its last day, and what arrives after that is kept"
   expect(findShortPart(await listShortParts(db), "/api", MONTH_END - 1)).toMatchObject({
     removedBefore: MONTH_END,
   });
+});
+
+test("a part that is dropped has expired whole, although its last days had no tables", async () => {
+  const db = await openTestDatabase();
+  await maintain(db, RULE, noonOf(10));
+  await maintain(db, RULE, MONTH_END + 2 * DAY_MS);
+  expect((await listShortParts(db))[0]).toMatchObject({ expiredBefore: MONTH_END, removedBefore: undefined });
 });
 
 test.each([true, false])("the long retention removes a divided month, with drop: %s", async (drop) => {

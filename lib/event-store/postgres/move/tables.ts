@@ -3,7 +3,6 @@ import { type Tx } from "#postgres/db/tx.ts";
 
 import { USES_POSTGRES } from "../../installation.ts";
 import { leavesOf } from "../partitions/catalog.ts";
-import { listAttachedParts } from "../short/catalog.ts";
 
 /** The size of the store's events. */
 export interface TableSize {
@@ -21,11 +20,6 @@ export async function measureEvents(db: Database): Promise<TableSize> {
     from ${leavesOf(`'${table}'::regclass`)}`,
   );
   return rows[0]!;
-}
-
-/** Whether the workers prepare short parts for the time ahead, which they do for as long as the short retention is set. */
-export async function usesShortRetention(db: Database): Promise<boolean> {
-  return (await listAttachedParts(db.pool)).some(({ from }) => from > Date.now());
 }
 
 /** Keeps every version of Weir from removing a partition, because each raises the log floor when it does. */

@@ -5,7 +5,7 @@ import { rangeOf } from "#core/retention/sources.ts";
 import { periodOfSize, type TimeSpan } from "#core/store/periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { RollbackError, type Tx } from "#postgres/db/tx.ts";
-import { insertShortPart } from "#postgres/retention/short-parts.ts";
+import { insertShortPart, recordShortExpiry } from "#postgres/retention/short-parts.ts";
 import { requireShortRetention } from "#postgres/schema/minimum-version.ts";
 
 import { listPartitions, type Partition } from "../partitions/catalog.ts";
@@ -18,6 +18,8 @@ import { type AttachedPart, dayTable, lateTable, listAttachedParts, partTable } 
 // another. So an event has the short or the long retention from the moment when it is stored.
 
 const DAY_MS = 86_400_000;
+/** An empty table slows searches down too, so a partition is divided only this long before it begins. */
+const DIVIDE_AHEAD_MS = 7 * DAY_MS;
 /** Every table slows storing and searches down. Without its own table, a day stays in the late table. */
 const MAX_DAY_TABLES = 40;
 /** Storing waits while PostgreSQL reads the late table, and while a day's rows move out of it. */
@@ -31,7 +33,10 @@ export interface OutdatedPartition extends Partition {
   readonly hasEvents: boolean;
 }
 
-/** Lists the partitions from `now` on that do not have exactly one short part for each of these patterns. */
+/**
+ * Lists the partitions from `now` on that do not have exactly one short part for each of these patterns, except the plain
+ * ones that do not begin soon.
+ */
 export async function listOutdated(
   db: Database,
   sources: readonly string[],
@@ -42,7 +47,9 @@ export async function listOutdated(
   const outdated: OutdatedPartition[] = [];
   for (const partition of await listPartitions(db.pool)) {
     if (partition.before <= now || hasExactly(parts, partition, sources)) continue;
-    const lacksPart = !patternsOf(parts, partition).isSupersetOf(new Set(sources));
+    const patterns = patternsOf(parts, partition);
+    if (patterns.size === 0 && partition.from > now + DIVIDE_AHEAD_MS) continue;
+    const lacksPart = !patterns.isSupersetOf(new Set(sources));
     outdated.push({ ...partition, lacksPart, hasEvents: await hasEventsIn(db.pool, partition) });
   }
   return outdated;
@@ -206,7 +213,9 @@ export async function dropExpiredParts(
       const isAttached = (await listAttachedParts(tx)).some(({ id }) => id === part.id);
       if (!isAttached || !(await isEmpty())) return;
       await lockEvents(tx);
-      if (await isEmpty()) await tx.query({ text: `drop table ${table}` });
+      if (!(await isEmpty())) return;
+      await recordShortExpiry(tx, part.id, part.before, []);
+      await tx.query({ text: `drop table ${table}` });
     });
   }
 }

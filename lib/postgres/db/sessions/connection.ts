@@ -21,7 +21,7 @@ export interface ConnectionFacts {
   readonly minor: number;
   readonly encoding: string;
   readonly synchronousCommit: string;
-  /** How many partitions each partitioned table has at all levels, by its name with the schema. */
+  /** How many partitions with rows each partitioned table has, at any level, by its name with the schema. */
   readonly partitions: Readonly<Record<string, number>>;
 }
 
@@ -38,7 +38,7 @@ select pg_catalog.pg_backend_pid() as pid, pg_catalog.current_setting('server_ve
   pg_catalog.current_setting('synchronous_commit') as "synchronousCommit",
   (select coalesce(pg_catalog.json_object_agg(name, count), '{}') from (
     select (pg_catalog.pg_identify_object('pg_catalog.pg_class'::pg_catalog.regclass, partrelid, 0)).identity as name, pg_catalog.count(*)
-    from tree group by partrelid
+    from tree where child not in (select partrelid from pg_catalog.pg_partitioned_table) group by partrelid
   ) as tables) as partitions`;
 
 type Facts = Omit<ConnectionFacts, "pooling">;
