@@ -57,14 +57,18 @@ export async function confirmRetention({ db, events, own, only, say, ask }: Conf
 
 async function describeEffect(events: Confirmation["events"], shortening: Shortening): Promise<string> {
   const { age, drop, pattern } = shortening;
-  const action = `${drop ? "delete" : "detach"} ${pattern === undefined ? "every event" : "the events of these sources"}`;
-  const effect = `Weir would ${action}${drop ? " for good" : ""} after ${describeAge(age)}.`;
-  if (pattern !== undefined) {
-    const exception = "Those from before a source first got the short retention keep the long one.";
-    return `Stored events of ${pattern}: ${await describeAmount(events, shortening)}. ${effect} ${exception}`;
-  }
+  if (pattern !== undefined)
+    return (
+      `Weir would delete the new events of ${pattern} for good after ${describeAge(age)}. ` +
+      `Stored events of ${pattern}: ${await describeAmount(events, shortening)}. ` +
+      "Those keep the long retention, unless they already have a short one."
+    );
   const before = periodOfSize(subtractAge(new Date(), age).getTime(), "day").from;
-  return `${effect} Stored events that are that old already: ${await describeAmount(events, shortening, before)}.`;
+  return (
+    `Weir would ${drop ? "delete every event for good" : "detach every event"} after ${describeAge(age)}. ` +
+    `Stored events that are that old already: ${await describeAmount(events, shortening, before)}. ` +
+    "Each goes as soon as its whole table partition is that old, which can take up to a month."
+  );
 }
 
 async function describeAmount(

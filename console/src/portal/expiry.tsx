@@ -19,13 +19,14 @@ export function ExpiryWarning({ expiresAt }: { readonly expiresAt: number }) {
     return () => clearInterval(timer);
   }, []);
   if (expiresAt - now > WARN_BEFORE_MS) return null;
+  const hasExpired = now >= expiresAt;
   return (
     <div className="link-notice" role="alert">
       <Notice tone="warning">
         <strong>
-          This link expires at <Time value={expiresAt} />.
+          This link {hasExpired ? "expired" : "expires"} at <Time value={expiresAt} />.
         </strong>{" "}
-        Save your changes before then.
+        {hasExpired ? "Copy what you want to keep." : "Save your changes before then."}
       </Notice>
     </div>
   );
