@@ -275,17 +275,22 @@ export function describeConsumer(harness: LogHarness): void {
     }) => {
       const topic = await harness.topic(1);
       await publish(topic, 1, 0, 10);
+      const handling = Promise.withResolvers<void>();
       const blocked = Promise.withResolvers<void>();
       await using consuming = consume(
         harness,
         topic,
         {
           assigned: async (_partition, log) => (log.start > 0n ? log.start : 0n),
-          records: (_partition, records) => (records[0]!.offset === 0n ? blocked.promise : Promise.resolve()),
+          async records(_partition, records) {
+            handling.resolve();
+            if (records[0]!.offset === 0n) await blocked.promise;
+          },
         },
         { batchRecords: 5, topic: { name: topic, maxMessageBytes: 1_000 } },
       );
-      await expect.poll(() => consuming.assigned.length).toBe(1);
+      // A first fetch that came later would get all the records before they are deleted.
+      await handling.promise;
       await publish(topic, 1, 10, 500);
       await harness.deleteRecords(topic, 0, 400n);
       blocked.resolve();
