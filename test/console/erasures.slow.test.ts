@@ -60,7 +60,7 @@ it("erases by a text, after a dry run that it follows", async () => {
   await expectText(page, "Events read");
   await review(page, "erasure-by-text");
   const links = page.locator(".notice").filter({ hasText: "Left alone" }).getByRole("link");
-  expect(await links.count()).toBe(nearMisses.length);
+  await expect.poll(() => links.count()).toBe(nearMisses.length);
   await links.last().click();
   await page.getByRole("heading", { name: "Journey" }).waitFor();
   await goTo(page, "Events");

@@ -352,7 +352,7 @@ describe("a link that ends", () => {
     expect(await finalMessages(page)).toBe(0);
     await button(frame, "Continue").click();
     await expectMessages(page).toBe(1);
-    expect(await frame.getByLabel("Endpoint URL").count()).toBe(0);
+    await expect.poll(() => frame.getByLabel("Endpoint URL").count()).toBe(0);
   });
 
   it("leaves a new secret there until the user has saved it", async () => {
@@ -378,7 +378,7 @@ describe("a link that ends", () => {
     await operator().tenants.deleteTenantTokens({ parent: "tenants/revoked" });
     await button(frame, "Add endpoint").click();
     await expectMessages(page).toBe(1);
-    expect(await frame.getByLabel("Endpoint URL").count()).toBe(0);
+    await expect.poll(() => frame.getByLabel("Endpoint URL").count()).toBe(0);
   });
 });
 
