@@ -60,7 +60,8 @@ export async function expireEvents(expiry: Expiry, drop: boolean): Promise<void>
     );
     if (last === undefined) return;
     // purgeBeforeOldest stops at the oldest event, which may be one that has just arrived late.
-    const [from, before] = [new Date(period.from), BigInt(period.before) * 1_000n];
+    const from = new Date(period.from);
+    const before = BigInt(period.before) * 1_000n;
     await purgeFinished(db, { from, before, lastId: last.lastDelivery }, signal);
   };
   await expireEach(expiry, await store.listExpired(cutoff), expire, () => purgeBeforeOldest(expiry));

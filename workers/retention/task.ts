@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 
-import { KEEP_FOREVER, type ReadRetention, type RetentionRule } from "#core/retention/rule.ts";
+import { KEEP_FOREVER, type ReadRetention, type RetentionRule, shortAge } from "#core/retention/rule.ts";
 import { type Age, subtractAge } from "#core/store/age.ts";
 import { type ExpiredPeriod, type Task } from "#core/store/maintenance.ts";
 import { periodOfSize, periodSize } from "#core/store/periods.ts";
@@ -84,7 +84,7 @@ export function retentionTask({ db, store, events, telemetry, log, retention }: 
     if (short !== undefined)
       yield {
         name: "short",
-        age: { months: 0, days: short.days },
+        age: shortAge(short.days),
         expire: (expiry) => expireShortEvents(expiry, short.sources),
       };
   }
