@@ -14,7 +14,6 @@ const SYNTAX = /(`+)[^]*?(?<!`)\1(?!`)|\]\((?!\w+:|#)([^)\s#]+)|(?<!\\)<(?=[a-z]
 /** These pages mention almost every topic, and would crowd out the pages that explain the topics. */
 const NOT_SEARCHED = new Set([
   "CHANGELOG.md",
-  "docs/operating/upgrading-to-0.13.md",
   "docs/operating/upgrading-to-0.14.md",
   INDEX,
 ]);
