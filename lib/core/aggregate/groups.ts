@@ -54,6 +54,7 @@ export class Groups {
 
   /** Adds a group without events, given the id of its key in each grouping. */
   add(keyIds: readonly number[]): void {
+    // The index after the last group needs room too, for the total.
     if (this.size + 1 === this.#capacity) this.#grow(2 * this.#capacity);
     this.#keyIds.set(keyIds, this.size * this.#groupings);
     if (this.#latestCells > 0) this.#latest[this.size * LATEST.cells + LATEST.day] = -Infinity;
@@ -83,7 +84,7 @@ export class Groups {
     return count;
   }
 
-  /** An erased event counts as nothing else. */
+  /** The counts of a group. An erased event is in neither `missing` nor `notNumbers`. */
   countsOf(group: number): Counts {
     const counts = { count: 0, missing: 0, notNumbers: 0, erased: 0 };
     for (let gaps = 0; gaps < GAP_COMBINATIONS; gaps += 1) {
@@ -154,9 +155,10 @@ export class Groups {
   }
 
   #grow(capacity: number): void {
-    const doubles = GAP_COMBINATIONS + this.#latestCells;
-    const bytes = doubles * Float64Array.BYTES_PER_ELEMENT + this.#groupings * Int32Array.BYTES_PER_ELEMENT;
-    this.#memory.add((capacity - this.#capacity) * bytes);
+    const doublesPerGroup = GAP_COMBINATIONS + this.#latestCells;
+    const bytesPerGroup =
+      doublesPerGroup * Float64Array.BYTES_PER_ELEMENT + this.#groupings * Int32Array.BYTES_PER_ELEMENT;
+    this.#memory.add((capacity - this.#capacity) * bytesPerGroup);
     this.#keyIds = grown(this.#keyIds, capacity * this.#groupings);
     this.#events = grown(this.#events, capacity * GAP_COMBINATIONS);
     this.#latest = grown(this.#latest, capacity * this.#latestCells);

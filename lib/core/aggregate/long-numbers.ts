@@ -1,18 +1,25 @@
 import { compareDecimals, type Decimal, plainLength } from "../filter/decimal.ts";
 import { type Memory } from "./memory.ts";
 
-/** The memory of a sum, a minimum and a maximum. */
+/** The estimated memory of one {@link LongNumbers}, which grows with the digits of its longest number. */
 const BYTES = { fixed: 200, perDigit: 3 };
 
-/** The powers of ten so far, by exponent. The limits on a number's length and exponent keep them below 2 MiB. */
+/** Caches powers of ten by their exponent. The limits on a number's length and exponent keep the cache below 2 MiB. */
 const BIG_POWERS = new Map<number, bigint>();
 
-/** After one number with a thousand decimal places, every later addition to that sum needs such a power, which is slow to compute. */
+/**
+ * Large powers are slow to compute, so they are cached. Once a sum has a number with a thousand decimal places, every later
+ * addition to that sum needs a power of about that size.
+ */
 function powerOfTen(exponent: number): bigint {
   return BIG_POWERS.getOrInsertComputed(exponent, () => 10n ** BigInt(exponent));
 }
 
-/** The part of a group's sum that a double cannot hold, and the lowest and highest of its numbers that are too long for one. */
+/**
+ * The part of a group's sum that a double cannot hold, and the minimum and maximum of those numbers that have too many
+ * digits for a double. The sum is a scaled integer: 1.5 is 15 units with 1 place, and adding 0.25 makes that 175 units with
+ * 2 places.
+ */
 export class LongNumbers {
   /** The sum is `units` × 10^-`places`. */
   units = 0n;
@@ -20,7 +27,7 @@ export class LongNumbers {
   min: Decimal | undefined;
   max: Decimal | undefined;
   readonly #memory: Memory;
-  /** The most digits that it has reported to the aggregation's memory. */
+  /** The digits of the longest number so far, for which memory has been counted. */
   #digits = 0;
 
   constructor(memory: Memory) {
@@ -36,7 +43,7 @@ export class LongNumbers {
     }
     const units = BigInt(number.digits);
     this.addToSum(number.isNegative ? -units : units, number.digits.length - number.exponent);
-    this.#widen(number);
+    this.#updateMinAndMax(number);
   }
 
   /** Adds `units` × 10^-`places` to the sum alone. */
@@ -51,10 +58,10 @@ export class LongNumbers {
   /** Adds all the numbers of another group. */
   merge(other: LongNumbers): void {
     this.addToSum(other.units, other.places);
-    for (const number of [other.min, other.max]) if (number !== undefined) this.#widen(number);
+    for (const number of [other.min, other.max]) if (number !== undefined) this.#updateMinAndMax(number);
   }
 
-  #widen(number: Decimal): void {
+  #updateMinAndMax(number: Decimal): void {
     if (this.min === undefined || compareDecimals(number, this.min) < 0) this.min = number;
     if (this.max === undefined || compareDecimals(number, this.max) > 0) this.max = number;
   }

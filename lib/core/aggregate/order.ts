@@ -8,29 +8,43 @@ import { sortIndexes, type Steps } from "./steps.ts";
 /** Compares two groups by their indexes. */
 type Compare = (a: number, b: number) => number;
 
+/** The sign by which a comparison's result is multiplied. */
+const ASCENDING = 1;
+const DESCENDING = -1;
+
 /** Computing a group's value takes a few microseconds. */
 const VALUES_PER_STEP = 256;
 
 /** The indexes of the groups of a finished aggregation in the plan's order, up to its limit. */
 export function* orderGroups(aggregation: Aggregation): Steps<readonly number[]> {
   const { groups, plan } = aggregation;
+  const comparisons =
+    plan.order === undefined
+      ? yield* defaultComparisons(aggregation)
+      : [yield* comparisonOf(aggregation, plan.order)];
+  // The keys break ties, because no two groups have the same keys.
+  comparisons.push(byKey(aggregation, ASCENDING));
+  const sorted = yield* sortIndexes(groups.size, firstDifference(comparisons), plan.limit);
+  return Array.from(sorted);
+}
+
+/** The order of a plan that names none: by the time of the shortest period, then the largest sum, then the largest count. */
+function* defaultComparisons(aggregation: Aggregation): Steps<Compare[]> {
+  const { plan } = aggregation;
   const comparisons: Compare[] = [];
-  if (plan.order !== undefined) comparisons.push(yield* comparisonOf(aggregation, plan.order));
-  else {
-    const units = plan.groupings.map((each) => each.kind === "period" && each.unit);
-    const shortest = TIME_UNITS.map((unit) => units.indexOf(unit)).find((level) => level >= 0);
-    if (shortest !== undefined) comparisons.push(byKeyAt(aggregation, shortest, 1));
-    if (plan.measures.has("sum"))
-      comparisons.push(yield* comparisonOf(aggregation, { by: "sum", isDescending: true }));
-    comparisons.push(yield* comparisonOf(aggregation, { by: "count", isDescending: true }));
-  }
-  comparisons.push(byKey(aggregation, 1));
-  return Array.from(yield* sortIndexes(groups.size, firstDifference(comparisons), plan.limit));
+  const units = plan.groupings.map((each) => (each.kind === "period" ? each.unit : undefined));
+  const shortestUnit = TIME_UNITS.find((unit) => units.includes(unit));
+  if (shortestUnit !== undefined)
+    comparisons.push(byKeyAt(aggregation, units.indexOf(shortestUnit), ASCENDING));
+  if (plan.measures.has("sum"))
+    comparisons.push(yield* comparisonOf(aggregation, { by: "sum", isDescending: true }));
+  comparisons.push(yield* comparisonOf(aggregation, { by: "count", isDescending: true }));
+  return comparisons;
 }
 
 function* comparisonOf(aggregation: Aggregation, { by, isDescending }: Order): Steps<Compare> {
   const { groups, plan, distinct, percentiles } = aggregation;
-  const sign = isDescending ? -1 : 1;
+  const sign = isDescending ? DESCENDING : ASCENDING;
   if (by === "key") return byKey(aggregation, sign);
   if (by === "count") return (a, b) => sign * (groups.countOf(a) - groups.countOf(b));
   if (by === "distinct") return (a, b) => sign * (distinct!.countOf(a) - distinct!.countOf(b));
@@ -60,6 +74,7 @@ function byKey(aggregation: Aggregation, sign: number): Compare {
   return firstDifference(aggregation.keys.map((_, level) => byKeyAt(aggregation, level, sign)));
 }
 
+/** Compares groups by their keys in one grouping. `level` is the index of that grouping in the plan. */
 function byKeyAt({ groups, keys: allKeys }: Aggregation, level: number, sign: number): Compare {
   const keys = allKeys[level]!;
   return (a, b) => {

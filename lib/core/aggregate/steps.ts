@@ -1,3 +1,5 @@
+import { free } from "./memory.ts";
+
 /** A computation that yields about once a millisecond, so that its caller can let other work run. */
 export type Steps<Result = void> = Generator<void, Result, void>;
 
@@ -28,7 +30,13 @@ export function* sortIndexes(
       let right = leftEnd;
       for (let at = start; at < end; at += 1) {
         const takesLeft = right === rightEnd || (left < leftEnd && compare(runs[left]!, runs[right]!) <= 0);
-        merged[at] = takesLeft ? runs[left++]! : runs[right++]!;
+        if (takesLeft) {
+          merged[at] = runs[left]!;
+          left += 1;
+        } else {
+          merged[at] = runs[right]!;
+          right += 1;
+        }
         itemsInStep += 1;
         if (itemsInStep < ITEMS_PER_STEP) continue;
         itemsInStep = 0;
@@ -37,6 +45,6 @@ export function* sortIndexes(
     }
     [runs, merged] = [merged, runs];
   }
-  merged.buffer.transfer(0);
+  free(merged);
   return runs.subarray(0, limit);
 }

@@ -1,9 +1,16 @@
 import { type Batch, GAP, GAP_COMBINATIONS } from "./columns.ts";
 import { MAX_GROUPS } from "./limits.ts";
 
-// The loops over a batch's rows. They fill arrays that all aggregations share, and then hand each group one subtotal. V8
-// compiles a loop over a constant array to much faster code. Sharing is safe, because adding never pauses and each use resets
-// what it has written. The loops do not branch on whether an event has a field, because the processor cannot predict that.
+// Adds up the rows of a batch by group, so that each group is updated once for the batch instead of once for each row:
+//
+//   group   0   1   0      group 0 gets { count: 2, sum: 12, min: 5, max: 7 }
+//   units   5   2   7      group 1 gets { count: 1, sum: 2, min: 2, max: 2 }
+//
+// The subtotals are collected in arrays that all aggregations share, because V8 compiles a loop over a constant array to much
+// faster code. Sharing is safe, because these functions never pause, and each resets the cells that it has written.
+//
+// The loops do not branch on whether an event has a field, because the processor cannot predict that. They turn each such
+// condition into 0 or 1 with a unary plus, and compute with that number.
 
 /** The totals of one or more scaled integers. */
 export type Subtotal = Readonly<Record<"count" | "sum" | "min" | "max", number>>;
@@ -15,14 +22,14 @@ const MINS = new Float64Array(MAX_GROUPS).fill(Infinity);
 const MAXES = new Float64Array(MAX_GROUPS).fill(-Infinity);
 /** For each group, the number of rows with each combination of gaps. */
 const EVENTS = new Int32Array(GAP_COMBINATIONS * MAX_GROUPS);
-/** Has room for a number for each row. */
+/** Working space with one number for each row of a batch. */
 let scratch = new Int32Array(0);
 
 /**
- * Adds up the scaled integers that are below a limit, whatever their sign, and marks the rows without a value. Returns
- * whether those were all the rows.
+ * Adds up the scaled integers whose absolute value is below `limit`, and marks the rows without a value as missing. Returns
+ * false if some rows have larger numbers, which the caller must add itself.
  *
- * @param take is called for each group that has such a number. It may throw.
+ * @param take is called for each group that has a number below the limit. It may throw.
  */
 export function sumByGroup(
   batch: Batch,
@@ -39,7 +46,7 @@ export function sumByGroup(
       take(group, subtotal);
     });
   } catch (error) {
-    // The next aggregation must not get what is left.
+    // The next aggregation must not get the subtotals that were not taken.
     visitGroups(batch, reset);
     throw error;
   }
@@ -53,22 +60,28 @@ function reset(group: number): void {
   MAXES[group] = -Infinity;
 }
 
+/** Adds the numbers below the limit to the shared arrays. Returns whether no number has reached the limit. */
 function addSmall({ rows, indexes, gaps }: Batch, units: ArrayLike<number>, limit: number): boolean {
   const { length } = rows;
-  const small = scratchFor(length);
-  let count = 0;
-  let large = 0;
+  // The first loop lists the positions of the rows to add, and the second loop adds those rows.
+  const positions = scratchFor(length);
+  let listed = 0;
+  let hasLarge = 0;
   for (let at = 0; at < length; at += 1) {
     const size = Math.abs(units[rows[at]!]!);
+    // A missing value is NaN, which is neither small nor large.
     const isSmall = +(size < limit);
     const isLarge = +(size >= limit);
-    small[count] = at;
-    count += isSmall & +(gaps[at]! < GAP.erased);
-    large |= isLarge;
-    gaps[at]! |= GAP.missing * (1 - isSmall - isLarge);
+    const isMissing = 1 - isSmall - isLarge;
+    const isNotErased = +(gaps[at]! < GAP.erased);
+    // The next row overwrites this position, unless the list grows to include it.
+    positions[listed] = at;
+    listed += isSmall & isNotErased;
+    hasLarge |= isLarge;
+    gaps[at]! |= GAP.missing * isMissing;
   }
-  for (let next = 0; next < count; next += 1) {
-    const at = small[next]!;
+  for (let next = 0; next < listed; next += 1) {
+    const at = positions[next]!;
     const group = indexes[at]!;
     const number = units[rows[at]!]!;
     COUNTS[group]! += 1;
@@ -76,10 +89,10 @@ function addSmall({ rows, indexes, gaps }: Batch, units: ArrayLike<number>, limi
     if (number < MINS[group]!) MINS[group] = number;
     if (number > MAXES[group]!) MAXES[group] = number;
   }
-  return large === 0;
+  return hasLarge === 0;
 }
 
-/** Adds the number of a batch's rows with each group and gaps to `counts[group * GAP_COMBINATIONS + gaps]`. */
+/** Counts each row of a batch in `counts[group * GAP_COMBINATIONS + gaps]`, where `gaps` are the row's {@link GAP} bits. */
 export function countByGaps(batch: Batch, counts: Float64Array): void {
   const { indexes, gaps } = batch;
   const { length } = gaps;

@@ -42,15 +42,15 @@ export class Distinct {
   /** Adds the values of a batch's rows, and marks their gaps. */
   addColumn({ rows, indexes, gaps }: Batch, column: ValueColumn): void {
     const { codes, codeBook } = column;
-    const known = codeBook && fingerprintsOf(codeBook);
-    const skipped = this.readsErased ? 0 : GAP.erased;
+    const fingerprintsByCode = codeBook && fingerprintsOf(codeBook);
+    const gapsToSkip = this.readsErased ? 0 : GAP.erased;
     for (let at = 0; at < rows.length; at += 1) {
-      if ((gaps[at]! & skipped) !== 0) continue;
+      if ((gaps[at]! & gapsToSkip) !== 0) continue;
       const row = rows[at]!;
-      let fingerprint = known === undefined ? NaN : known[codes![row]!]!;
+      let fingerprint = fingerprintsByCode === undefined ? NaN : fingerprintsByCode[codes![row]!]!;
       if (Number.isNaN(fingerprint)) {
         fingerprint = fingerprintOf(column.valueAt(row));
-        if (known !== undefined) known[codes![row]!] = fingerprint;
+        if (fingerprintsByCode !== undefined) fingerprintsByCode[codes![row]!] = fingerprint;
       }
       gaps[at]! |= this.#addFingerprint(indexes[at]!, fingerprint);
     }
@@ -58,20 +58,9 @@ export class Distinct {
 
   /** Computes the total, and frees the pairs. Nothing can be added afterwards. */
   *finish(): Steps {
-    const table = this.#table;
-    const { rows } = this.#grid;
-    if (this.#counts.length === 1) this.#counts.push(this.#pairs);
-    else {
-      // The table is reused for the values that have no row in the grid, without their groups.
-      const { size } = table;
-      table.clear();
-      for (let index = 0; index < size; index += 1) {
-        const fingerprint = table.values[index]!;
-        if (rows.indexOf(0, fingerprint) < 0) table.indexOf(0, fingerprint);
-        if (index % ITEMS_PER_STEP === 0) yield;
-      }
-      this.#counts.push(rows.size + table.size);
-    }
+    const hasOneGroup = this.#counts.length === 1;
+    const total = hasOneGroup ? this.#pairs : yield* this.#countValues();
+    this.#counts.push(total);
     this.free();
   }
 
@@ -86,6 +75,24 @@ export class Distinct {
     return this.#counts[group]!;
   }
 
+  /**
+   * Counts the different values of all groups together. Each value in the table gets a row of the grid while there is room.
+   * The other values go back into the emptied table, all with the group 0, so that it keeps each value only once.
+   */
+  *#countValues(): Steps<number> {
+    const table = this.#table;
+    const { rows } = this.#grid;
+    const pairsInTable = table.size;
+    table.clear();
+    for (let index = 0; index < pairsInTable; index += 1) {
+      const fingerprint = table.values[index]!;
+      const row = rows.findOrAdd(0, fingerprint);
+      if (row < 0) table.findOrAdd(0, fingerprint);
+      if (index % ITEMS_PER_STEP === 0) yield;
+    }
+    return rows.size + table.size;
+  }
+
   #addFingerprint(group: number, fingerprint: number): number {
     if (fingerprint === NO_VALUE) return GAP.missing;
     const cell = this.#grid.cellOf(group, fingerprint);
@@ -96,9 +103,9 @@ export class Distinct {
       added = 1 - cells[cell]!;
       cells[cell] = 1;
     } else {
-      const { size } = this.#table;
-      this.#table.indexOf(group, fingerprint);
-      added = this.#table.size - size;
+      const sizeBefore = this.#table.size;
+      this.#table.findOrAdd(group, fingerprint);
+      added = this.#table.size - sizeBefore;
     }
     this.#counts[group]! += added;
     this.#pairs += added;

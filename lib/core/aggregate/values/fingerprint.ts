@@ -15,9 +15,10 @@ export const NO_VALUE: number = Infinity;
 const INTEGER = /^(?:0|-?[1-9]\d{0,14})$/;
 /** Unknown to producers, so that they cannot choose texts that collide. */
 const KEY = Int32Array.from({ length: 2 }, () => Math.random() * 2 ** 32);
+/** Two views of the same 8 bytes, which turn the two 32-bit words of a hash into a double. */
 const DOUBLE = new Float64Array(1);
 const HALVES = new Int32Array(DOUBLE.buffer);
-/** A double without this bit of its exponent is finite. */
+/** The highest bit of a double's exponent, in its high half. Without it, the double is neither infinite nor NaN. */
 const EXPONENT_BIT = 1 << 30;
 
 /** A value's fingerprint, or {@link NO_VALUE}. It is valid only in this process. */

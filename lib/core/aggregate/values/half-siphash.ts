@@ -10,16 +10,23 @@ export function halfSipHash(text: string, key: Int32Array, output: Int32Array): 
   let v1 = key[1]! ^ 0xee;
   let v2 = key[0]! ^ 0x6c796765;
   let v3 = key[1]! ^ 0x74656462;
-  // The last word has the length. Two more passes of this loop, without a word, each give half of the output.
-  const last = text.length >> 1;
-  for (let at = 0; at <= last + 2; at += 1) {
+  // Each pass of the loop mixes in one 32-bit word. For the text "abc", the passes are:
+  //
+  //   0   "a" and "b"
+  //   1   the last word: "c", and the text's length in bytes in the highest byte
+  //   2   no word; gives the first half of the output
+  //   3   no word; gives the second half
+  const lastWord = text.length >> 1;
+  for (let at = 0; at <= lastWord + 2; at += 1) {
     let word = 0;
-    if (at < last) word = text.charCodeAt(2 * at) | (text.charCodeAt(2 * at + 1) << 16);
-    else if (at === last) word = (text.length << 25) | (text.length % 2 === 1 ? text.charCodeAt(2 * at) : 0);
-    else if (at === last + 1) v2 ^= 0xee;
+    if (at < lastWord) word = text.charCodeAt(2 * at) | (text.charCodeAt(2 * at + 1) << 16);
+    else if (at === lastWord) {
+      const oddCharacter = text.length % 2 === 1 ? text.charCodeAt(2 * at) : 0;
+      word = ((2 * text.length) << 24) | oddCharacter;
+    } else if (at === lastWord + 1) v2 ^= 0xee;
     else v1 ^= 0xdd;
     v3 ^= word;
-    for (let rounds = at <= last ? 2 : 4; rounds > 0; rounds -= 1) {
+    for (let rounds = at <= lastWord ? 2 : 4; rounds > 0; rounds -= 1) {
       v0 = (v0 + v1) | 0;
       v1 = rotate(v1, 5) ^ v0;
       v0 = rotate(v0, 16);
@@ -32,7 +39,7 @@ export function halfSipHash(text: string, key: Int32Array, output: Int32Array): 
       v2 = rotate(v2, 16);
     }
     v0 ^= word;
-    if (at > last) output[at - last - 1] = v1 ^ v3;
+    if (at > lastWord) output[at - lastWord - 1] = v1 ^ v3;
   }
 }
 

@@ -1,29 +1,37 @@
 import { MAX_PAIRS } from "../limits.ts";
 import { free, grown, type Memory } from "../memory.ts";
 
-// A hash table that numbers pairs of a group's index and a double, outside the JavaScript heap. After (0, 2.5), (1, 2.5)
-// and (0, 2.5) again, `groups` is [0, 1] and `values` is [2.5, 2.5], and the three calls have returned 0, 1 and 0.
+// A hash table that gives an index to each different pair of a group and a double, outside the JavaScript heap. After
+// (0, 2.5), (1, 2.5) and (0, 2.5) again, `groups` is [0, 1] and `values` is [2.5, 2.5], and the three calls have returned
+// 0, 1 and 0.
+//
+// A pair is found through its slot, which is one 32-bit integer:
+//
+//   | the 11 high bits of the pair's hash | the pair's index plus one, in 21 bits |
+//
+// The bits of the hash rule out most other pairs without reading them.
 
 const FIRST_CAPACITY = 512;
 const GROWTH = 4;
 /**
- * Growing indexes every pair again without a pause. So a table that outgrows this gets its full size at once, and keeps its
- * old slots for the pairs so far.
+ * Growing rehashes every pair without a pause, which takes too long for a large table. So a table that outgrows this capacity
+ * gets its full capacity at once and rehashes nothing: the pairs so far keep their old slots, and a lookup searches both arrays.
  */
 const LAST_SMALL_CAPACITY = 131_072;
 /** The room beyond {@link MAX_PAIRS} is for the pairs that wait in a `RoundingCounter`. Untouched pages take no memory. */
 const FULL_CAPACITY = 2_000_000;
 const MAX_SLOTS = 2 ** 21;
-/** A slot's low bits have its pair's index plus one. The others are from the pair's hash, which saves most comparisons. */
+/** The bits of a slot that hold its pair's index plus one. */
 const INDEX_BITS = MAX_SLOTS - 1;
-const PAIR_BYTES = 12;
+const PAIR_BYTES = Int32Array.BYTES_PER_ELEMENT + Float64Array.BYTES_PER_ELEMENT;
 
 /** Unknown to producers, so that they cannot choose values that collide. */
 const SEED = (Math.random() * 2 ** 32) | 0;
+/** Two views of the same 8 bytes, which turn a double into two 32-bit words. */
 const DOUBLE = new Float64Array(1);
 const HALVES = new Int32Array(DOUBLE.buffer);
 
-/** Numbers pairs from 0. A value must be neither NaN nor -0. */
+/** Gives pairs the indexes 0, 1, 2 and so on. A value must be neither NaN nor -0. */
 export class PairTable {
   size = 0;
   /** By the index of a pair, like `values`. Both are replaced when the table grows. */
@@ -41,18 +49,20 @@ export class PairTable {
     this.#maxSize = maxSize;
   }
 
-  /** The index of a pair, which it adds if that is new. Returns -1 if the pair is new and the table is full. */
-  indexOf(group: number, value: number): number {
+  /** Returns the index of a pair, and adds the pair if it is new. Returns -1 if the pair is new and the table is full. */
+  findOrAdd(group: number, value: number): number {
     const hash = hashOf(group, value);
     let known = this.#find(this.#slots, hash, group, value);
     if (known < 0 && this.#earlySlots !== undefined) known = this.#find(this.#earlySlots, hash, group, value);
     if (known >= 0) return known;
     if (this.size === this.#maxSize) return -1;
     if (this.size === this.values.length) this.#grow();
-    this.groups[this.size] = group;
-    this.values[this.size] = value;
-    this.#fillSlot(hash, this.size);
-    return this.size++;
+    const index = this.size;
+    this.groups[index] = group;
+    this.values[index] = value;
+    this.#fillSlot(hash, index);
+    this.size += 1;
+    return index;
   }
 
   /** Forgets all pairs, but leaves them in the arrays. A caller can read them in order, and add each again in a new form. */
@@ -62,7 +72,7 @@ export class PairTable {
     this.#earlySlots = undefined;
   }
 
-  /** Frees what only {@link indexOf} needs. The pairs can still be read. */
+  /** Frees what only {@link findOrAdd} needs. The pairs can still be read. */
   freeSlots(): void {
     free(this.#slots);
     this.#slots = new Int32Array(0);
@@ -77,7 +87,8 @@ export class PairTable {
   #find(slots: Int32Array, hash: number, group: number, value: number): number {
     const mask = slots.length - 1;
     for (let at = hash & mask; slots[at] !== 0; at = (at + 1) & mask) {
-      if (((slots[at]! ^ hash) & ~INDEX_BITS) !== 0) continue;
+      const hasOtherHash = ((slots[at]! ^ hash) & ~INDEX_BITS) !== 0;
+      if (hasOtherHash) continue;
       const index = (slots[at]! & INDEX_BITS) - 1;
       if (this.values[index] === value && this.groups[index] === group) return index;
     }

@@ -10,6 +10,7 @@ const THOUSANDTHS = 1_000;
 export class RankFinder {
   /** Ascending. */
   readonly #ranks: readonly number[];
+  /** The index that stands for all groups together. */
   readonly #all: number;
   /** By group: how many numbers it has. */
   readonly #sizes: Float64Array;
