@@ -20,6 +20,8 @@ export interface ShortRetention {
 
 /** How many days after today have their tables, for each source pattern of the short retention. */
 export const SHORT_DAYS_AHEAD = 2;
+/** The limit on the day tables of all source patterns together. Each table slows storing and the planning of searches. */
+export const MAX_DAY_TABLES = 40;
 
 /**
  * Returns the rule in force: what both the confirmed rule and this process's own settings allow. It can change between

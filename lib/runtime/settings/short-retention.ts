@@ -1,15 +1,12 @@
 import { z } from "zod";
 
-import { SHORT_DAYS_AHEAD } from "#core/retention/rule.ts";
+import { MAX_DAY_TABLES, SHORT_DAYS_AHEAD } from "#core/retention/rule.ts";
 import { covers, isSourcePattern } from "#core/retention/sources.ts";
 import { type Age } from "#core/store/age.ts";
 import { periodSize } from "#core/store/periods.ts";
 
 import { listOf, type Schema } from "./schemas.ts";
 import { type Report } from "./setting.ts";
-
-/** Each table slows storing and the planning of searches. */
-const MAX_DAY_TABLES = 40;
 
 /** Whole days, such as 7d. */
 export const shortDays: Schema<number> = z

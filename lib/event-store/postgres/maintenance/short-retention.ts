@@ -1,4 +1,4 @@
-import { type ReadRetention } from "#core/retention/rule.ts";
+import { type ReadRetention, type ShortRetention } from "#core/retention/rule.ts";
 import { type ShortMaintenance, type Task } from "#core/store/maintenance.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
@@ -36,10 +36,12 @@ export function createShortRetention({
   log,
   readRetention,
 }: ShortRetentionOptions): StoreShortRetention {
+  /** Whether the events are being moved to OpenSearch. */
   const isMoving = async (): Promise<boolean> => (await readMove(db.pool)) !== undefined;
+  /** For each message, the names that it last had. */
   const warnings = new Map<string, string>();
 
-  /** Warns when the list changes, because the tasks run every minute. */
+  /** Warns about these names, but only if they differ from the last time, because the tasks run every minute. */
   function warnAbout(message: string, names: readonly string[]): void {
     const which = listProcesses(names);
     if (names.length > 0 && warnings.get(message) !== which) log.warn(message, { which });
@@ -53,19 +55,23 @@ export function createShortRetention({
     return older.length === 0 && !(await isMoving());
   }
 
+  /** Gives the empty partitions the short parts of the rule, and no others. */
+  async function replaceEmptyPartitions(rule: ShortRetention | undefined, now: number): Promise<void> {
+    const sources = rule?.sources ?? [];
+    const outdated = await listOutdated(db, sources, now);
+    const empty = outdated.filter(({ hasEvents }) => !hasEvents);
+    if (empty.length === 0 || !(await canDivide())) return;
+    for (const partition of empty) {
+      const wasReplaced = await replacePartition(db, partition, rule, now);
+      if (wasReplaced)
+        log.info("Table partition replaced", { partition: partition.name, shortSources: sources.join(",") });
+    }
+  }
+
   async function prepare(time: Date): Promise<void> {
     const { short: rule } = await readRetention();
     const now = time.getTime();
-    const replaceable = (await listOutdated(db, rule?.sources ?? [], now)).filter(
-      ({ hasEvents }) => !hasEvents,
-    );
-    if (replaceable.length > 0 && (await canDivide()))
-      for (const partition of replaceable)
-        if (await replacePartition(db, partition, rule, now))
-          log.info("Table partition replaced", {
-            partition: partition.name,
-            shortSources: rule?.sources.join(",") ?? "",
-          });
+    await replaceEmptyPartitions(rule, now);
     if (rule === undefined) return;
     const skipped = await createDays(db, rule, now);
     warnAbout(
@@ -89,7 +95,8 @@ export function createShortRetention({
     listExpired: async (sources, cutoff) =>
       (await isMoving()) ? [] : listExpiredDays(db, sources, cutoff.getTime()),
     async remove(period, preserve, signal) {
-      if (!(await removeShortPeriod(db, period, preserve, signal))) return;
+      const hadEvents = await removeShortPeriod(db, period, preserve, signal);
+      if (!hadEvents) return;
       const before = new Date(period.before);
       log.info("The short retention removed events", { sources: period.sources.join(","), before });
       telemetry.count("weir.store.retention.partitions", { outcome: "dropped" });

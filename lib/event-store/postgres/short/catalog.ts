@@ -19,7 +19,8 @@ import { dateOf, PARTITIONS } from "../partitions/catalog.ts";
 //   │  └─ event_short_7_late         the late table: the days that have no table
 //   └─ event_short_8                 /devices/*, divided in the same way
 //
-// The number is the id of the part's row in consumer.short_part. The names give the rest, so listing takes no lock.
+// The number is the id of the part's row in consumer.short_part. A table's day is read from its name and not from its bounds,
+// so listing the tables takes no lock on them.
 
 /** A short part whose table is in events.event. Its times are those of its partition. */
 export interface AttachedPart extends TimeSpan {
@@ -95,8 +96,8 @@ export async function endPartsAt(tx: Tx, partition: string, end: number): Promis
     if (part.partition !== partition) continue;
     for (const day of part.days.filter((each) => each >= end)) {
       const table = `events.${dayTable(part, day)}`;
-      if ((await tx.query({ text: `select from ${table} limit 1` })).rowCount === 1)
-        throw new Error(`The table partition cannot end yet, because ${table} has events.`);
+      const { rowCount } = await tx.query({ text: `select from ${table} limit 1` });
+      if (rowCount === 1) throw new Error(`The table partition cannot end yet, because ${table} has events.`);
       await tx.query({ text: `drop table ${table}` });
     }
     await endShortPart(tx, part.id, end);

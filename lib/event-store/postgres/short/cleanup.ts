@@ -7,19 +7,21 @@ import { EVENT_HASH_SQL } from "#postgres/schema/keys.ts";
 import { JOIN } from "../fetch.ts";
 import { mergeSmallGroups } from "../search/row-groups/merge.ts";
 
-// Events of other sources share their times with the removed ones, so each row here is checked against the stored events.
+// Other tables have rows that belong to an event, such as its key. They cannot be deleted by their time alone, because events of
+// other sources have the same times as the removed events. So a row is deleted only if its event is no longer stored.
 
 const DAY_MS = 86_400_000;
 const PAGE_ROWS = 10_000;
 
-/** A table whose rows belong to events, with the SQL for what names a row's event at its time: the id or the hash. */
+/** A table whose rows belong to events. */
 interface EventRows {
   readonly table: string;
-  readonly name: string;
+  /** SQL: the id or the hash of a row's event, as text. Together with `occurred_at`, it identifies the event. */
+  readonly idOrHash: string;
 }
 
-const KEYS: EventRows = { table: "events.timeless_key", name: "coalesce(event_id, event_hash::text)" };
-const UNSUCCESSFUL: EventRows = { table: "delivery.unsuccessful", name: "event_hash::text" };
+const KEYS: EventRows = { table: "events.timeless_key", idOrHash: "coalesce(event_id, event_hash::text)" };
+const UNSUCCESSFUL: EventRows = { table: "delivery.unsuccessful", idOrHash: "event_hash::text" };
 
 /**
  * Deletes what the short retention has left behind before `cutoff`: finished deliveries, the records of unsuccessful ones,
@@ -47,24 +49,28 @@ export async function cleanUp(
 /** Deletes the rows in a span whose event is not stored, a page at a time. */
 async function deleteWithoutEvent(
   db: Database,
-  { table, name }: EventRows,
+  { table, idOrHash }: EventRows,
   span: TimeSpan,
   signal: AbortSignal,
 ): Promise<void> {
   const inRange = "occurred_at >= $1::timestamptz and occurred_at < $2::timestamptz";
-  const findLast = `select ${millisSql("max(occurred_at)")} as time
+  const findEndOfPage = `select ${millisSql("max(occurred_at)")} as time
     from (select occurred_at from ${table} where ${inRange} order by occurred_at limit ${PAGE_ROWS}) as page`;
+  // The inner query lists each stored event twice, by its id and by its hash, but only for the times that the page has.
   // NOT IN hashes the stored events once, whatever the planner estimates.
   const remove = `
     delete from ${table} where ctid = any(array(
-      select ctid from ${table} where ${inRange} and (occurred_at, ${name} collate "C") not in (
+      select ctid from ${table} where ${inRange} and (occurred_at, ${idOrHash} collate "C") not in (
         select occurred_at, unnest(array[id, ${EVENT_HASH_SQL}::text]) from events.event
         where ${inRange} and occurred_at = any(array(select distinct occurred_at from ${table} where ${inRange})))
       for update skip locked))`;
   let from: Date | string = span.from === -Infinity ? "-infinity" : new Date(span.from);
   for (;;) {
     signal.throwIfAborted();
-    const { rows } = await db.pool.query<{ time: number | null }>(findLast, [from, new Date(span.before)]);
+    const { rows } = await db.pool.query<{ time: number | null }>(findEndOfPage, [
+      from,
+      new Date(span.before),
+    ]);
     const last: number | null = rows[0]!.time;
     if (last === null) return;
     const before = new Date(last + 1);

@@ -16,7 +16,7 @@ import { ERASURE_LOCKS } from "../write/erase.ts";
 import { type AttachedPart, dayTable, listAttachedParts, partTable } from "./catalog.ts";
 
 // One transaction removes a period's rows with everything that is derived from them, so totals always agree with the rows.
-// It is short, because the slow work comes before or after it:
+// That transaction is short, because the slow work comes before or after it:
 //
 //   who waits   work
 //   nobody      For each hour, count the rows that stay, and list the types of those that go.
@@ -66,7 +66,9 @@ async function* lateSpans(
   for (let day = part.from; day < end; day += DAY_MS) {
     if (part.days.includes(day)) continue;
     let rest = { from: day, before: day + DAY_MS };
-    while (rest.from < rest.before && (await timeOfRow(rest, 0)) !== undefined) {
+    while (rest.from < rest.before) {
+      const first = await timeOfRow(rest, 0);
+      if (first === undefined) break;
       const last = await timeOfRow(rest, maxRows);
       const before = last === undefined ? rest.before : last + 1;
       yield { from: rest.from, before };
@@ -83,11 +85,11 @@ function isIn(period: ShortPeriod): string {
 /** What the removal of a period changes in one of its hours. */
 interface HourChange {
   readonly hour: number;
-  /** The version of the hour's rollups before anything else was read. The rest holds for as long as they have it. */
+  /** The version of the hour's rollups, which was read first. The other fields are valid while the rollups have this version. */
   readonly version: string;
   /** The types of the events that go, by pattern. */
   readonly types: ReadonlyMap<string, readonly string[]>;
-  /** Undefined if no event goes. */
+  /** The rollups of the events that stay. Undefined if no event goes. */
   readonly staying: Recount | undefined;
 }
 
@@ -111,18 +113,15 @@ export async function removeShortPeriod(
     // Without a short part, the events of its sources have the long retention.
     if (parts.length < period.sources.length) return undefined;
     await waitingLonger(tx, () => tx.query({ text: ERASURE_LOCKS }));
-    for (const [index, { hour, version }] of changes.entries())
-      if ((await readVersion(tx, hour)) !== version) changes[index] = await readChange(tx, period, hour);
-    await replaceRollups(
-      tx,
-      changes.flatMap(({ staying }) => staying ?? []),
-    );
-    await removeFromGroups(
-      tx,
-      parts.map(({ id }) => id),
-      period,
-    );
-    // It waits only for the batches that are being stored, which a busy installation always has.
+    for (const [index, { hour, version }] of changes.entries()) {
+      const currentVersion = await readVersion(tx, hour);
+      if (currentVersion !== version) changes[index] = await readChange(tx, period, hour);
+    }
+    const recounts = changes.flatMap(({ staying }) => staying ?? []);
+    await replaceRollups(tx, recounts);
+    const partIds = parts.map(({ id }) => id);
+    await removeFromGroups(tx, partIds, period);
+    // `preserve` pauses storing. It waits only for the batches that are being stored, which a busy installation always has.
     await waitingLonger(tx, () => preserve(tx));
     await raiseFloorForShort(tx, isIn(period));
     const hadEvents = await recordExpiry(tx, parts, period, changes);
@@ -135,14 +134,20 @@ async function readChange(db: Pick<Tx, "query">, period: ShortPeriod, hour: numb
   const version = await readVersion(db, hour);
   const span = { from: Math.max(period.from, hour), before: Math.min(period.before, hour + HOUR_MS) };
   const types = new Map<string, readonly string[]>();
-  for (const pattern of period.sources)
-    types.set(pattern, await listTypes(db, `events.event where ${isIn({ ...span, sources: [pattern] })}`));
+  for (const pattern of period.sources) {
+    const events = `events.event where ${isIn({ ...span, sources: [pattern] })}`;
+    types.set(pattern, await listTypes(db, events));
+  }
   const hasEvents = types.values().some(({ length }) => length > 0);
-  // With a condition on the source alone, PostgreSQL does not read the tables that go.
-  const goes = span.before - span.from === HOUR_MS ? sourceMatches(period.sources) : isIn(period);
-  return { hour, version, types, staying: hasEvents ? await recount(db, hour, `not ${goes}`) : undefined };
+  if (!hasEvents) return { hour, version, types, staying: undefined };
+  // A whole hour needs only a condition on the source. With that, PostgreSQL does not read the tables of the events that go.
+  const isWholeHour = span.before - span.from === HOUR_MS;
+  const isRemoved = isWholeHour ? sourceMatches(period.sources) : isIn(period);
+  const staying = await recount(db, hour, `not ${isRemoved}`);
+  return { hour, version, types, staying };
 }
 
+/** Lists the types of some events, up to one more than a part records. `events` is the SQL that follows `from`. */
 async function listTypes(db: Pick<Tx, "query">, events: string): Promise<readonly string[]> {
   const text = `select type from (select distinct type from ${events} offset 0) as types limit ${MAX_REMOVED_TYPES + 1}`;
   return (await db.query<{ type: string }>({ text })).rows.map(({ type }) => type);

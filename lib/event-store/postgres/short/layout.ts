@@ -1,6 +1,6 @@
 import pg from "pg";
 
-import { SHORT_DAYS_AHEAD, type ShortRetention } from "#core/retention/rule.ts";
+import { MAX_DAY_TABLES, SHORT_DAYS_AHEAD, type ShortRetention } from "#core/retention/rule.ts";
 import { rangeOf } from "#core/retention/sources.ts";
 import { periodOfSize, type TimeSpan } from "#core/store/periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -12,6 +12,7 @@ import { listPartitions, type Partition } from "../partitions/catalog.ts";
 import { changePartitions, lockEvents, waitingLonger } from "../partitions/change.ts";
 import { createPartitions, dropIfEmpty, hasEventsIn } from "../partitions/partitions.ts";
 import { attachTable, createTable, timeIsIn } from "../partitions/tables.ts";
+import { LOCK_GROUPS } from "../search/row-groups/lock.ts";
 import { type AttachedPart, dayTable, lateTable, listAttachedParts, partTable } from "./catalog.ts";
 
 // Builds the tables that catalog.ts shows. Only an empty partition is ever divided, and no row moves from one part to
@@ -20,22 +21,23 @@ import { type AttachedPart, dayTable, lateTable, listAttachedParts, partTable } 
 const DAY_MS = 86_400_000;
 /** An empty table slows searches down too, so a partition is divided only this long before it begins. */
 const DIVIDE_AHEAD_MS = 7 * DAY_MS;
-/** Every table slows storing and searches down. Without its own table, a day stays in the late table. */
-const MAX_DAY_TABLES = 40;
-/** Storing waits while PostgreSQL reads the late table, and while a day's rows move out of it. */
+/**
+ * To create a day table, PostgreSQL reads the whole late table, and the day's rows move out of that table. Storing waits for
+ * both. So beyond these limits, the day gets no table, and its events stay in the late table.
+ */
 const MAX_LATE_BYTES = 128 * 1024 * 1024;
 const MAX_MOVED_ROWS = 5_000;
 
 /** A current or future partition whose short parts differ from those of a rule. */
 export interface OutdatedPartition extends Partition {
-  /** Whether the rule has a pattern for which it has no part. Otherwise it only has parts too many. */
+  /** Whether the partition lacks a part for one of the rule's patterns. If not, it has a part that the rule does not want. */
   readonly lacksPart: boolean;
   readonly hasEvents: boolean;
 }
 
 /**
- * Lists the partitions from `now` on that do not have exactly one short part for each of these patterns, except the plain
- * ones that do not begin soon.
+ * Lists the current and future partitions that do not have exactly one short part for each of these source patterns. It
+ * leaves out a partition that is not divided yet and begins more than {@link DIVIDE_AHEAD_MS} from now.
  */
 export async function listOutdated(
   db: Database,
@@ -50,7 +52,8 @@ export async function listOutdated(
     const patterns = patternsOf(parts, partition);
     if (patterns.size === 0 && partition.from > now + DIVIDE_AHEAD_MS) continue;
     const lacksPart = !patterns.isSupersetOf(new Set(sources));
-    outdated.push({ ...partition, lacksPart, hasEvents: await hasEventsIn(db.pool, partition) });
+    const hasEvents = await hasEventsIn(db.pool, partition);
+    outdated.push({ ...partition, lacksPart, hasEvents });
   }
   return outdated;
 }
@@ -81,11 +84,13 @@ export async function replacePartition(
 ): Promise<boolean> {
   const replace = async (tx: Tx, existing: readonly Partition[]): Promise<void> => {
     const exists = existing.some(({ name }) => name === old.name);
-    if (!exists || hasExactly(await listAttachedParts(tx), old, rule?.sources ?? []))
-      throw new RollbackError();
+    if (!exists) throw new RollbackError();
+    const isUpToDate = hasExactly(await listAttachedParts(tx), old, rule?.sources ?? []);
+    if (isUpToDate) throw new RollbackError();
     // Creating the tables takes a while, so it comes before the lock for which storing waits.
     const attachParts = rule && (await createParts(tx, old, rule, now));
-    if (!(await dropIfEmpty(tx, old))) throw new RollbackError();
+    const wasDropped = await dropIfEmpty(tx, old);
+    if (!wasDropped) throw new RollbackError();
     if (attachParts === undefined) await createPartitions(tx, [old]);
     else await attachParts();
   };
@@ -109,7 +114,8 @@ async function createParts(
   await requireShortRetention(tx);
   const parts: Pick<AttachedPart, "id" | "pattern">[] = [];
   for (const pattern of rule.sources) {
-    const part = { id: await insertShortPart(tx, pattern, partition), pattern };
+    const id = await insertShortPart(tx, pattern, partition);
+    const part = { id, pattern };
     await createTable(tx, partTable(part), { partitionedBy: "occurred_at" });
     await createTable(tx, lateTable(part));
     await attachTable(tx, partTable(part), lateTable(part), "default");
@@ -173,7 +179,8 @@ async function createDay(
   const parts = await listAttachedParts(tx, rule.sources);
   const part = parts.find(({ id }) => id === partId);
   if (part === undefined || day.before > part.before || part.days.includes(day.from)) return "done";
-  if (parts.flatMap(({ days }) => days).length >= MAX_DAY_TABLES) return "skipped";
+  const dayTables = parts.flatMap(({ days }) => days).length;
+  if (dayTables >= MAX_DAY_TABLES) return "skipped";
   const late = `events.${lateTable(part)}`;
   const tooLarge = await tx.query({
     text: `select where pg_relation_size('${late}') > ${MAX_LATE_BYTES}
@@ -181,12 +188,10 @@ async function createDay(
   });
   if (tooLarge.rowCount === 1) return "skipped";
   const table = dayTable(part, day.from);
-  // The part may have the constraint with which its partition is ending early.
+  // While a partition is being ended early, its parts have a further constraint, which the new table must have too.
   await createTable(tx, table, { like: partTable(part) });
   // Whoever builds row groups relies on the rows staying in their places.
-  await waitingLonger(tx, () =>
-    tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.row-groups'))" }),
-  );
+  await waitingLonger(tx, () => tx.query({ text: LOCK_GROUPS }));
   await lockEvents(tx);
   await tx.query({
     text: `with moved as (delete from ${late} where ${timeIsIn(day)} returning *) insert into events.${table} select * from moved`,
@@ -213,6 +218,7 @@ export async function dropExpiredParts(
       const isAttached = (await listAttachedParts(tx)).some(({ id }) => id === part.id);
       if (!isAttached || !(await isEmpty())) return;
       await lockEvents(tx);
+      // An event may have been stored before the lock was granted.
       if (!(await isEmpty())) return;
       await recordShortExpiry(tx, part.id, part.before, []);
       await tx.query({ text: `drop table ${table}` });

@@ -5,14 +5,15 @@ import { type Tx } from "#postgres/db/tx.ts";
 
 import { fetchSummaries } from "../fetch.ts";
 import { removeSeverities } from "../rollups/remove-severities.ts";
+import { LOCK_GROUPS } from "../search/row-groups/lock.ts";
 import { regroupTimes } from "../search/row-groups/regroup.ts";
 import { encodeColumns, REPLACE_EVENTS } from "./event-columns.ts";
 
 /** SQL: keeps out whatever copies rows or derives something from them. Storing takes these locks only to create a partition. */
-export const ERASURE_LOCKS = `
+export const ERASURE_LOCKS: string = `
 select pg_advisory_xact_lock(hashtext('weir.partitions'));
 select pg_advisory_xact_lock(hashtext('weir.rollups'));
-select pg_advisory_xact_lock(hashtext('weir.row-groups'))`;
+${LOCK_GROUPS}`;
 
 /** Implements `EventWriter.erase`. */
 export async function eraseEvents(tx: Tx, keys: readonly ErasedKey[]): Promise<void> {

@@ -10,10 +10,11 @@ import { readTemporaryParts, type TemporaryGroup } from "./temporary-groups.ts";
 // A query holds one batch of groups at a time, so its memory does not depend on how many groups it reads, or on whether
 // they stay in the cache. Decoded values can take ten times their stored size, so one statement may give several batches.
 
-/** The limits of a statement: its groups, and its events times the parts of each. */
+/** The most groups that one statement reads. */
 const MAX_GROUPS = 256;
+/** About the most values that one statement reads. Each event has a value for each part, and its time. */
 const MAX_VALUES = 524_288;
-/** A batch ends with the group at which its memory reaches this. */
+/** A batch takes no more groups once its groups use this much memory. */
 const BATCH_BYTES = MAX_CACHE_BYTES / 16;
 
 /** A group that a statement has listed. */
@@ -46,7 +47,8 @@ export async function* loadGroups<T extends GroupToLoad>(
     const cache = options.cache ?? cacheOf(db);
     const pending = takeForStatement(groups.slice(start, start + MAX_GROUPS), cache, options.parts);
     start += pending.length;
-    if (pending.every(({ listed, cached }) => isComplete(listed, cached, options))) {
+    const areAllCached = pending.every(({ listed, cached }) => isComplete(listed, cached, options));
+    if (areAllCached) {
       yield pending.map(({ listed, cached }) => ({ listed, group: cached }));
       continue;
     }
@@ -62,7 +64,10 @@ interface Pending<T> {
   serialized?: SerializedGroup | undefined;
 }
 
-/** The first groups, as many as one statement may read. Those that are cached already may take no more than one batch. */
+/**
+ * Takes the first groups, as many as one statement may read. It also stops when the cached groups among them use the memory of
+ * one batch, because a pending group keeps its cached copy in memory.
+ */
 function takeForStatement<T extends GroupToLoad>(
   groups: readonly T[],
   cache: GroupCache,

@@ -5,6 +5,7 @@ import { transaction, type Tx } from "#postgres/db/tx.ts";
 
 import { PAYLOAD_BYTES, STEP_BYTES } from "./build.ts";
 import { toFloat64s } from "./columns.ts";
+import { LOCK_GROUPS } from "./lock.ts";
 import { regroupTimes } from "./regroup.ts";
 
 // The events with the long retention have their own groups. Among much telemetry, a day's 1,000 orders may be in 500 groups
@@ -14,6 +15,7 @@ import { regroupTimes } from "./regroup.ts";
 const STEP_EVENTS = 2_048;
 const LOCK_TIMEOUT_MS = 5_000;
 
+/** SQL: one row for each step, with the ids of groups that are next to each other in time. */
 const SMALL_GROUPS = `
 select array_agg(id order by first_time) as ids from (
   select id, first_time, sum(events) over (order by first_time, id) / ${STEP_EVENTS} as step
@@ -34,11 +36,11 @@ export async function mergeSmallGroups(db: Database, day: Date, signal: AbortSig
   }
 }
 
+/** Builds new groups from the events of these groups, unless their payloads are too large for one transaction. */
 async function merge(tx: Tx, ids: readonly string[]): Promise<"merged" | "too large"> {
-  // The long retention deletes groups without their lock, and would miss those that are inserted here.
-  await tx.query({
-    text: "select pg_advisory_xact_lock(hashtext('weir.row-groups')); lock table only events.event in access share mode",
-  });
+  // The long retention deletes groups without taking their lock, so it would miss the groups that this transaction inserts.
+  // The lock on the table keeps it from removing a partition meanwhile.
+  await tx.query({ text: `${LOCK_GROUPS}; lock table only events.event in access share mode` });
   const { rows: groups } = await tx.query<{ day: string; times: Buffer }>({
     text: `select ${microsSql("day")} as day, times from events.row_group where id = any($1::uuid[])`,
     values: [ids],
@@ -46,12 +48,12 @@ async function merge(tx: Tx, ids: readonly string[]): Promise<"merged" | "too la
   const times = groups.flatMap((group) =>
     Array.from(toFloat64s(group.times), (time) => BigInt(group.day) + BigInt(time)),
   );
-  const distinct = [...new Set(times)];
+  const distinctTimes = [...new Set(times)];
   const { rows } = await tx.query<{ bytes: number }>({
     text: `select coalesce(sum(${PAYLOAD_BYTES}), 0)::float8 as bytes from events.event where occurred_at = any($1::timestamptz[])`,
-    values: [encodeArray("timestamptz", distinct)],
+    values: [encodeArray("timestamptz", distinctTimes)],
   });
   if (rows[0]!.bytes > STEP_BYTES) return "too large";
-  await regroupTimes(tx, distinct);
+  await regroupTimes(tx, distinctTimes);
   return "merged";
 }

@@ -15,7 +15,7 @@ import { storeStatistics } from "../planner/statistics.ts";
 import { bindRange, intersect, merge, overlaps, type TimeRange, timeRangeOf } from "../planner/time-range.ts";
 import { cacheSubjects, findInCache } from "./cached-subjects.ts";
 import { findRows } from "./columns.ts";
-import { areGroupsWithin, groupsWithin, MAX_UNGROUPED_OFFSETS } from "./list.ts";
+import { groupingLagsAtMost, groupsWithin, MAX_UNGROUPED_OFFSETS } from "./list.ts";
 
 // Finds part of a subject. A group's distinct subjects lie side by side, so PostgreSQL searches them for the glob's text
 // many times faster than it scans their rows, and returns only the groups that have it. Groups whose subjects are
@@ -163,7 +163,7 @@ select (
   select ${millisSql("occurred_at")} from ${pendingRows("occurred_at, subject", "select * from segment", { first, end })}
   where ${matches} limit ${MAX_BURST + 1}
 ) as ungrouped
-where ${areGroupsWithin(parameters.bind(maxUngrouped, "float8"))}`;
+where ${groupingLagsAtMost(parameters.bind(maxUngrouped, "float8"))}`;
   const [row] = await read<{ groups: Group[]; ungrouped: number[] }>(db, parameters.statement(text), signal);
   return row;
 }

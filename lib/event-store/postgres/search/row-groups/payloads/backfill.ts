@@ -4,7 +4,8 @@ import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { isProcessed, lockLog } from "../../../log/segments.ts";
-import { groupLocated, insertGroup, LOCATION, type Location, STEP_BYTES, tryLockGroups } from "../build.ts";
+import { groupLocated, insertGroup, LOCATION, type Location, STEP_BYTES } from "../build.ts";
+import { tryLockGroups } from "../lock.ts";
 import { boundedText, decodeColumn, MAX_EVENTS, toFloat64s } from "../columns.ts";
 import { GROUP_COLUMNS, pickRows, regroupTimes, type StoredGroup } from "../regroup.ts";
 import { unknownPayloads } from "./collect.ts";
