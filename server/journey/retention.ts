@@ -27,14 +27,16 @@ export async function describeRetentionOf(
     event.time === undefined
       ? parts.findLast(({ removedBefore }) => removedBefore !== undefined)
       : findShortPart(parts, event.source, Number(event.time / 1_000n));
-  // An event that arrives after its part has expired whole is stored outside it.
-  const isInPart =
-    part !== undefined && !(event.isStored && (part.expiredBefore ?? -Infinity) >= part.before);
-  const days = isInPart ? shortDaysOf(rule, part.pattern) : undefined;
-  if (isInPart && days !== undefined)
-    return `The short retention applies: Weir deletes the events of ${part.pattern} after ${describeAge(shortAge(days))}.`;
-  if (isInPart && !event.isStored && part.removedBefore !== undefined)
-    return `The events of ${part.pattern} had a short retention at that time.`;
+  if (part !== undefined) {
+    const hasExpiredWhole = (part.expiredBefore ?? -Infinity) >= part.before;
+    // An event that arrives after its part has expired whole is stored outside that part.
+    const isInPart = !(event.isStored && hasExpiredWhole);
+    const days = shortDaysOf(rule, part.pattern);
+    if (isInPart && days !== undefined)
+      return `The short retention applies: Weir deletes the events of ${part.pattern} after ${describeAge(shortAge(days))}.`;
+    if (!event.isStored && part.removedBefore !== undefined)
+      return `The events of ${part.pattern} had a short retention at that time.`;
+  }
 
   const long = `Weir ${describeRule({ ...rule, short: undefined })}.`;
   if (rule.short === undefined) return rule.age === undefined ? undefined : `The retention applies: ${long}`;

@@ -3,7 +3,7 @@ import { type RetentionRule } from "#core/retention/rule.ts";
 import { describeRule, formatSettings } from "#core/retention/wording.ts";
 import { type EventSearch } from "#core/store/search.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { adoptRule, readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
+import { adoptRule, type ConfirmedRule, readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
@@ -46,11 +46,21 @@ export function createConsent({ db, events, log, own }: ConsentOptions): Consent
     return false;
   }
 
-  // A longer period replaces the confirmed one, or the consent to an earlier period would cover a later mistake.
+  // A longer period must replace the confirmed one. If 7d stayed confirmed after a change to 13mo, a later 13d, typed by
+  // mistake, would need no consent.
   async function adoptSettings(confirmed: RetentionRule | undefined, signal: AbortSignal): Promise<void> {
     if (confirmed === undefined) return adoptRule(db, own, undefined);
-    const next = (await needsConsent(confirmed, signal)) ? allowedByBoth(confirmed, own, new Date()) : own;
+    const waitsForConsent = await needsConsent(confirmed, signal);
+    const next = waitsForConsent ? allowedByBoth(confirmed, own, new Date()) : own;
     if (!isSameRule(next, confirmed)) await adoptRule(db, next, confirmed);
+  }
+
+  /** A worker saves its settings when it starts. Later it does so only if the confirmed rule has had time to roll out. */
+  function shouldAdopt(confirmed: ConfirmedRule | undefined): boolean {
+    if (confirmed === undefined) return true;
+    if (isSameRule(confirmed.rule, own)) return false;
+    const isFirstCheck = inForce === undefined;
+    return isFirstCheck || confirmed.ageMs > ROLLOUT_MS;
   }
 
   return {
@@ -59,8 +69,7 @@ export function createConsent({ db, events, log, own }: ConsentOptions): Consent
     },
     async check(signal) {
       let confirmed = await readConfirmedRule(db);
-      const mayAdopt = inForce === undefined || confirmed === undefined || confirmed.ageMs > ROLLOUT_MS;
-      if (mayAdopt && (confirmed === undefined || !isSameRule(confirmed.rule, own))) {
+      if (shouldAdopt(confirmed)) {
         await adoptSettings(confirmed?.rule, signal);
         confirmed = await readConfirmedRule(db);
       }

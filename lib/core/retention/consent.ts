@@ -32,21 +32,23 @@ export function allowedByBoth(confirmed: RetentionRule, own: RetentionRule, now:
   };
 }
 
+/** The sources that both have, for the longer of their periods. Of /devices/* and /devices/7, both have /devices/7. */
 function shortOfBoth(first: ShortRetention, second: ShortRetention): ShortRetention | undefined {
-  const within = (inner: ShortRetention, outer: ShortRetention): string[] =>
+  const coveredPatterns = (inner: ShortRetention, outer: ShortRetention): string[] =>
     inner.sources.filter((pattern) => outer.sources.some((other) => covers(other, pattern)));
-  const sources = [...new Set([...within(first, second), ...within(second, first)])].toSorted();
+  const shared = new Set([...coveredPatterns(first, second), ...coveredPatterns(second, first)]);
+  const sources = [...shared].toSorted();
   return sources.length === 0 ? undefined : { days: Math.max(first.days, second.days), sources };
 }
 
 /** Lists what `own` removes beyond what `confirmed` allows. If there is nothing, `own` needs no consent. */
 export function listShortenings(confirmed: RetentionRule, own: RetentionRule, now: Date): Shortening[] {
   const { age, drop, short } = own;
-  const all: Shortening[] = [
-    ...(age === undefined ? [] : [{ age, drop }]),
-    ...(short?.sources.map((pattern) => ({ age: shortAge(short.days), drop: true, pattern })) ?? []),
-  ];
-  return all.filter((each) => !allows(confirmed, each, now));
+  const removals: Shortening[] = [];
+  if (age !== undefined) removals.push({ age, drop });
+  if (short !== undefined)
+    for (const pattern of short.sources) removals.push({ age: shortAge(short.days), drop: true, pattern });
+  return removals.filter((each) => !allows(confirmed, each, now));
 }
 
 function allows(confirmed: RetentionRule, { age, drop, pattern }: Shortening, now: Date): boolean {

@@ -3,14 +3,22 @@ import { nodeTest } from "../filter/nodes.ts";
 import { createGlob } from "../filter/strings.ts";
 import { type Comparison, type Filter, type Glob } from "../filter/tree.ts";
 
+// Decides whether a filter can match events of which little is known. For events of /devices/* with the type "ping":
+//
+//   source = "/api"         never matches, because that source lacks the prefix
+//   source = "/devices/7"   may match
+//   type = "order"          never matches
+//   data.amount > 5         may match, because the payloads are unknown
+
 /** Events of which only the source pattern and the possible types are known. */
 export interface EventsOfPattern {
   readonly pattern: string;
   readonly types: readonly string[] | "any";
 }
 
-/** Whether a filter can match one of the events. False is certain. */
+/** Whether a filter can match one of the events. If this returns false, none matches. If it returns true, one may. */
 export function mayMatchEvents(filter: Filter | undefined, { pattern, types }: EventsOfPattern): boolean {
+  // Undefined stands for an unknown type.
   const candidates = types === "any" ? [undefined] : types;
   return candidates.some((type) => mayMatch(filter, (condition) => resultOf(condition, pattern, type)));
 }
@@ -37,11 +45,13 @@ function resultFor(condition: Comparison | Glob, text: string): boolean {
 /** The result for every text that begins with a prefix, or undefined if it may differ among them. */
 function resultForPrefix(condition: Comparison | Glob, prefix: string): boolean | undefined {
   if (condition.kind === "compare") {
-    const isAmongThem = condition.value.kind === "string" && condition.value.text.startsWith(prefix);
-    // All of them are on the same side of a value that lacks the prefix.
-    return isAmongThem ? undefined : resultFor(condition, prefix);
+    const valueHasPrefix = condition.value.kind === "string" && condition.value.text.startsWith(prefix);
+    // If the value lacks the prefix, every text with the prefix sorts on the same side of it as the prefix itself does.
+    return valueHasPrefix ? undefined : resultFor(condition, prefix);
   }
-  const [start = "", ...rest] = condition.runs;
-  if (prefix.startsWith(start)) return rest.join("") === "" ? true : undefined;
-  return start.startsWith(prefix) ? undefined : false;
+  // For the prefix "/devices/", the glob "/dev*" always matches, "/dev*7" and "/devices/7*" may match, and "/api*" never does.
+  const [globStart = "", ...laterRuns] = condition.runs;
+  const hasOnlyStart = laterRuns.every((run) => run === "");
+  if (prefix.startsWith(globStart)) return hasOnlyStart ? true : undefined;
+  return globStart.startsWith(prefix) ? undefined : false;
 }

@@ -12,7 +12,10 @@ export interface SourceRange {
   readonly before: string;
 }
 
-/** The last character of a prefix is raised by one, which is simple only for ASCII. */
+/**
+ * An exact source, or a prefix and `*`. Neither has another `*`, a control character or a lone surrogate. A prefix must end in
+ * a printable ASCII character, because {@link rangeOf} takes the character after that one, which is simple only for ASCII.
+ */
 const PATTERN = /^[^*\p{Cc}\p{Cs}]+$|^[^*\p{Cc}\p{Cs}]*[ -)+-~]\*$/u;
 
 /** Whether the text is an exact source, or a prefix that ends in an ASCII character and then `*`. */

@@ -3,7 +3,8 @@ import { type RetentionRule, shortAge } from "./rule.ts";
 
 /** A period in words, such as "13 months", which is harder to misread than a setting. */
 export function describeAge({ months, days }: Age): string {
-  const [count, unit] = months > 0 ? [months, "month"] : [days, "day"];
+  const count = months > 0 ? months : days;
+  const unit = months > 0 ? "month" : "day";
   return `${count} ${unit}${count === 1 ? "" : "s"}`;
 }
 

@@ -34,9 +34,19 @@ with saved as (
   returning true)
 select pg_notify('${RETENTION_CHANNEL}', '') from saved`;
 
+/** Saves a rule in place of the confirmed rule, if that is the one in `replaces` or there is none, and tells the workers. */
+async function saveRule(
+  db: Database,
+  rule: RetentionRule,
+  replaces: RetentionRule | "any" | undefined,
+): Promise<void> {
+  const replacesAny = replaces === "any";
+  await db.pool.query({ text: SAVE, values: [rule, replacesAny, replacesAny ? null : replaces] });
+}
+
 /** Saves the rule that an operator has confirmed, and tells the workers. */
 export async function confirmRule(db: Database, rule: RetentionRule): Promise<void> {
-  await db.pool.query({ text: SAVE, values: [rule, true, null] });
+  await saveRule(db, rule, "any");
 }
 
 /** Saves a rule that needs no consent, and tells the workers. Does nothing if the confirmed rule is no longer `previous`. */
@@ -45,5 +55,5 @@ export async function adoptRule(
   rule: RetentionRule,
   previous: RetentionRule | undefined,
 ): Promise<void> {
-  await db.pool.query({ text: SAVE, values: [rule, false, previous] });
+  await saveRule(db, rule, previous);
 }

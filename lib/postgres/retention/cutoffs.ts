@@ -33,8 +33,9 @@ export function selectionOf(tenant: string | undefined, ...filters: readonly str
  * The event time, in microseconds since 1970, before which the workers' retention may have removed selected events by the
  * time `atMs`. Without a retention, it is earlier than any event.
  *
- * Any source may send any type, but a selection of orders by their type alone should not count as telemetry. So such a
- * selection has the short retention only once that has removed an event of its type.
+ * The short retention chooses events by source, and any source may send any type. Strictly, even `type = "order"` could then
+ * match an event with the short retention. That would give nearly every selection the short cutoff. So a filter that names
+ * types and no source gets the short cutoff only once the short retention has removed an event of one of those types.
  */
 export async function readRetentionCutoff(
   db: Database,
