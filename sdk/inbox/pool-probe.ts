@@ -35,6 +35,7 @@ export async function probePool(driver: Driver, { wanted, waitMs, countHeld }: P
   const allEnded = Promise.allSettled(transactions);
   // A connection that arrives after the probe is over must not count.
   const result = await probeOver.then(() => mostOpen);
+  // The probe's connections go back to the pool before the caller counts on them.
   if (result > 0) await within(waitMs, allEnded);
   closing.abort();
   return result;

@@ -14,8 +14,13 @@ export function hasAllOf(output: unknown, input: unknown): boolean {
 }
 
 /**
- * Whether `changed` equals `first`, apart from the values that differ in `again`, a later output for the same input as
- * `first`. Such a value is a default like the current time or a random id.
+ * Whether two outputs are equal, apart from the values that differ in every validation, such as a default of the current time
+ * or a random id. For example, `{ n: 1, id: "a" }` is the same as `{ n: 1, id: "b" }` if `again` is `{ n: 1, id: "c" }`.
+ *
+ * @param first the output for the original input.
+ * @param changed the output for a changed input.
+ * @param again a second output for the original input, which shows which values differ in every validation.
+ * @param seen the containers of `first` that have been visited, which ends a cycle.
  */
 export function isSame(
   first: unknown,

@@ -1,7 +1,14 @@
 import { isSame, stringsIn } from "./outputs.ts";
 import type { Container } from "./walk.ts";
 
-/** A field rejects this value or reads it differently, which tells a field that has its default from an unknown key. */
+// A validator ignores a key if its output stays the same both when the key has an unexpected value and when it is missing.
+// With `object({ id: number(), size: number().default(1) })` and the input `{ id: 7, size: 1, hash: "x" }`:
+//
+//   key    with an unexpected value   without the key   result
+//   size   an error                   the same output   read
+//   hash   the same output            the same output   ignored
+
+/** A value that a field rejects or reads differently. Removing a key is not enough, because the field may have a default. */
 const UNEXPECTED = [{}];
 const MARKER = /weir-marker-(\d+)/gi;
 
@@ -35,7 +42,7 @@ export function createProbe(
 ): Probe {
   let remaining = text;
 
-  /** The input as JSON, with this value for the keys. */
+  /** Sets the keys of the input to this value, and returns the input as JSON. */
   function stringifyWith(places: readonly Place[], value: unknown): string {
     setAll(places, value);
     return JSON.stringify(input);
@@ -44,7 +51,10 @@ export function createProbe(
   function hasSameOutput(json: string): boolean {
     try {
       const changed = validate(json);
-      return isSame(output, changed, output) || isSame(output, changed, validate(text));
+      if (isSame(output, changed, output)) return true;
+      // A second validation of the original shows whether the outputs differ only in values such as a random id.
+      const again = validate(text);
+      return isSame(output, changed, again);
     } catch {
       return false;
     }
@@ -52,7 +62,8 @@ export function createProbe(
 
   return {
     removeIfIgnored(places) {
-      if (hasSameOutput(stringifyWith(places, UNEXPECTED))) {
+      const withUnexpected = stringifyWith(places, UNEXPECTED);
+      if (hasSameOutput(withUnexpected)) {
         // JSON leaves out a key whose value is undefined.
         const without = stringifyWith(places, undefined);
         if (hasSameOutput(without)) {
@@ -64,6 +75,7 @@ export function createProbe(
       return false;
     },
     findCopied(groups) {
+      // Each group gets its own marker, wrapped like the unexpected value.
       // A bare string could make another branch of a union accept the data.
       for (const [index, group] of groups.entries()) setAll(group, [{ marker: `weir-marker-${index}` }]);
       const marked = JSON.stringify(input);

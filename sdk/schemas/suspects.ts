@@ -6,6 +6,13 @@ import { mayAccept } from "./shapes/fit.ts";
 import { ANY, type Shape } from "./shapes/shape.ts";
 import { isContainer } from "./walk.ts";
 
+// Compares a validator's input with its output, to find the keys that may be unknown to the schema. For example, a schema with
+// the fields `id` and `paid` turns `{ id: 7, paid: "2026-11-30", hash: "x" }` into `{ id: 7, paid: Date }`:
+//
+//   id     is in the output unchanged, so it is sent
+//   paid   has another value in the output, but the schema declares it, so it is sent
+//   hash   is neither in the output nor declared, so it is a suspect, which probe.ts then tests
+
 /** Only a shape that accepts every value accepts this one. */
 const NO_JSON_VALUE = Symbol();
 const NO_CANDIDATES: Candidates = { certain: [], possible: [], isPreprocessed: false };
@@ -19,7 +26,7 @@ interface Context {
   readonly candidates: Candidates;
 }
 
-/** A key of which only further validations can tell whether to send it. */
+/** A key that may be unknown to the schema. Only further validations can tell whether to send it. */
 export interface Suspect extends Place, Context {
   readonly claim: Claim;
 }
@@ -69,7 +76,8 @@ export function declarationOf({ claim, candidates }: Suspect): Shape | undefined
 function isSurelyDeclared(claim: Claim, candidates: Candidates): boolean {
   if (claim !== "declared") return false;
   if (!candidates.isPreprocessed) return true;
-  // A preprocess may drop the key. A test cannot show that if the field takes any value, as it does with a `catch`.
+  // A preprocess may drop the key, so it is normally probed. But a field that takes any value, as with a `catch`, may give
+  // the same output for every probe, and would seem to be ignored. So such a field counts as declared.
   return shapesOf(candidates).some((shape) => mayAccept(shape, NO_JSON_VALUE, 0, true));
 }
 

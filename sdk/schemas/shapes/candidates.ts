@@ -79,6 +79,7 @@ function leavesFieldsToNext(first: Shape, next: Shape, value: Container): boolea
 
 /** What the leaves of an object say about one of its keys. */
 export function claimOn({ certain, possible, isPreprocessed }: Candidates<Leaf>, key: string): Claim {
+  // The validator applies every certain leaf, so one of them that declares or allows the key decides.
   let claim: Claim = "undeclared";
   for (const leaf of certain) {
     const own = claimOf(leaf, key, isPreprocessed);
@@ -86,6 +87,7 @@ export function claimOn({ certain, possible, isPreprocessed }: Candidates<Leaf>,
     if (own === "allowed") claim = own;
   }
   if (claim === "allowed" || possible.length === 0) return claim;
+  // Otherwise the key is disputed if some leaves have it and others do not. No certain leaf has it at this point.
   const claims = new Set(possible.map((leaf) => claimOf(leaf, key, isPreprocessed)));
   if (certain.length > 0) claims.add("undeclared");
   if (claims.has("undeclared")) return claims.size === 1 ? "undeclared" : "disputed";

@@ -14,8 +14,9 @@ export interface Fit {
 }
 
 /**
- * Excludes the branches that reject a value, with the cheapest test that leaves only one. If every branch seems to reject
- * it, as after a function has changed the value, this excludes none.
+ * Excludes the branches of a union that reject a value. It tries three tests, cheapest first, until only one branch is left:
+ * the value's own type, the types of its members, and each branch's validator. A test that would exclude every branch excludes
+ * none, because a function may change the value before the union gets it.
  */
 export function fitOf(union: Union, value: Container, isPreprocessed: boolean): Fit {
   let { branches } = union;
@@ -64,8 +65,10 @@ export function mayAccept(shape: Shape, value: unknown, depth: number, isPreproc
       if (depth === 0) return true;
       const keys = Object.keys(value);
       for (const [name, field] of shape.fields) {
-        const key = Object.hasOwn(value, name) ? name : isPreprocessed && findRespelled(name, keys);
-        if (!acceptsMember(field, typeof key === "string" ? value[key] : undefined)) return false;
+        let key = Object.hasOwn(value, name) ? name : undefined;
+        if (key === undefined && isPreprocessed) key = findRespelled(name, keys);
+        const member = key === undefined ? undefined : value[key];
+        if (!acceptsMember(field, member)) return false;
       }
       return keys.every((key) => shape.fields.has(key) || acceptsMember(shape.rest(key), value[key]));
     }

@@ -38,7 +38,9 @@ export function shapeOfJsonSchema(root: JsonSchema): Shape {
     for (const branches of [anyOf, oneOf])
       if (branches) parts.push({ kind: "union", branches: branches.map(read) });
     const values = "const" in schema ? [schema.const] : schema.enum;
-    const types = [type ?? (schema.properties ? "object" : [])].flat();
+    // A schema that has properties and no type describes an object.
+    const impliedTypes = schema.properties ? ["object"] : [];
+    const types = [type ?? impliedTypes].flat();
     if (values) parts.push(literalOf(...values));
     else if (types.length > 0)
       parts.push({ kind: "union", branches: types.map((each) => readType(each, schema)) });

@@ -11,7 +11,12 @@ from collections.abc import Iterator, Mapping, Set
 from typing import NamedTuple, TypeAliasType, get_args
 
 WARNING_START = "PydanticSerializationUnexpectedValue("
-# The second form is that of URLs. Each is anchored, because the quoted value can contain any text.
+# After WARNING_START, a warning has one of these forms. The second is that of URLs.
+#
+#   Expected `set[str]` - serialized value may not be as expected [field_name='tags', input_value=[], input_type=list])
+#   Expected `<class 'pydantic.networks.AnyUrl'>` but got `<class 'str'>` with value ...
+#
+# Each pattern must match the whole warning, because the quoted value can contain any text.
 WARNING_FORMS = (
     re.compile(
         r"Expected `(?P<expected>.+?)` - [^[]*\[(?:field_name='(?P<field>\w+)')?.*=(?P<actual>\w+)\]\)\s*", re.S
@@ -20,7 +25,8 @@ WARNING_FORMS = (
 )
 EXPECTED_ARRAY = re.compile(r"(list|tuple|set|frozenset|deque)\[")
 EXPECTED_MAPPING = re.compile(r"([a-z-]*dict|counter)\[")
-# A key, or the result of a serializer that runs only for JSON, is not among the dump's values.
+# These types are harmless by their name alone. Looking them up could fail, because the dump's values include neither a
+# dictionary's keys nor the result of a serializer that runs only for JSON.
 SCALAR_NAMES = {"str", "int", "float", "bool", "Decimal", "UUID", "date", "datetime"}
 COLLECTIONS = (Mapping, list, tuple, Set, deque)
 
@@ -65,7 +71,7 @@ def is_harmless(mismatch: Mismatch, expected: list[str], places: list[Place], mo
         return True
     # A union also warns of its own member if a value inside that member is a mismatch, which is judged separately.
     if mismatch in declared_models(model_class, None, set()):
-        # Otherwise, the value's class only has the same name as the member.
+        # If pydantic expected that very name, the value's class is another class with the same name, which is harmful.
         return mismatch.actual not in expected
     # A dump has no key for the field of a RootModel.
     is_anywhere = mismatch.field in (None, "root")
