@@ -1,4 +1,4 @@
-import { withoutForeignKey } from "../../lib/frontend/cloudevents/keys.ts";
+import { withoutKeyOfAnotherEvent } from "../../lib/frontend/cloudevents/keys.ts";
 import { attributeOf, type CloudEvent, dataOf } from "../../sdk/index.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { isJsonType, jsonTextOf } from "../output/payload.ts";
@@ -87,7 +87,7 @@ export function createChecker(print: (message: string) => void, isDryRun = false
           .join("; ");
         return { rejection: { reason: violations[0]?.reason ?? "MALFORMED", message, violations } };
       }
-      const event = withoutForeignKey(parsed);
+      const event = withoutKeyOfAnotherEvent(parsed);
       const conflict = findConflict(event);
       if (conflict !== undefined)
         return { rejection: { reason: "CONFLICT", message: CONFLICTS[conflict], violations: [] } };
@@ -96,7 +96,7 @@ export function createChecker(print: (message: string) => void, isDryRun = false
     },
     remember(record) {
       const { event } = record.parse();
-      if (event !== undefined) findConflict(withoutForeignKey(event));
+      if (event !== undefined) findConflict(withoutKeyOfAnotherEvent(event));
     },
     reportRejection(line, { message, violations }) {
       const details = violations

@@ -86,7 +86,11 @@ export function createAggregateMemory(tenantsOnly: boolean): LeaseMemory {
         if (isLarge || bytes <= UNRESERVED_BYTES + pooledBytes) return;
         signal.throwIfAborted();
         const more = Math.ceil((bytes - UNRESERVED_BYTES - pooledBytes) / MIB) * MIB;
-        if (pool.add(share, more)) return void (pooledBytes += more);
+        const wasGranted = pool.add(share, more);
+        if (wasGranted) {
+          pooledBytes += more;
+          return;
+        }
         const permit = largeCalls.tryAcquire();
         if (permit === undefined) throw new NoRoomError();
         becomeLarge(permit);

@@ -3,6 +3,7 @@ const CODE = /(?<=^|\s)`(.+?)`(?=[\s.,]|$)/s;
 
 /** A message of the server or the filter parser, with the parts that it puts between backticks shown as code. */
 export function Message({ text }: { readonly text: string }) {
+  // `split` puts what the pattern captures at the odd indexes.
   return text.split(CODE).map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>));
 }
 

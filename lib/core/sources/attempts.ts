@@ -16,7 +16,7 @@ export function asFirstAttempt(body: Uint8Array, counter: string): Uint8Array {
   if (text === undefined || !text.trimStart().startsWith("[")) return body;
   const quotedName = JSON.stringify(counter);
   let result = "";
-  let copied = 0;
+  let copiedUpTo = 0;
   let depth = 0;
   for (let at = 0; at < text.length; at += 1) {
     const character = text[at]!;
@@ -25,12 +25,15 @@ export function asFirstAttempt(body: Uint8Array, counter: string): Uint8Array {
     else if (character === '"') {
       const isCounter = depth === ELEMENT_DEPTH && text.startsWith(quotedName, at);
       at = stringEnd(text, at);
+      if (!isCounter) continue;
+      // A match moves `lastIndex` to the number's first digit.
       BEFORE_NUMBER.lastIndex = at + 1;
-      if (!isCounter || !BEFORE_NUMBER.test(text)) continue;
+      const hasNumber = BEFORE_NUMBER.test(text);
+      if (!hasNumber) continue;
       const numberStart = BEFORE_NUMBER.lastIndex;
-      result += `${text.slice(copied, numberStart)}0`;
-      copied = numberEnd(text, numberStart) + 1;
+      result += `${text.slice(copiedUpTo, numberStart)}0`;
+      copiedUpTo = numberEnd(text, numberStart) + 1;
     }
   }
-  return encodeUtf8(result + text.slice(copied));
+  return encodeUtf8(result + text.slice(copiedUpTo));
 }

@@ -8,7 +8,7 @@ import { attributeOf } from "#sdk/cloudevents/read-message.ts";
  * Returns the event without its idempotency key if that was derived for another event, as in an export whose ids were edited.
  * With that key, Weir would not store it.
  */
-export function withoutForeignKey(event: CloudEvent): CloudEvent {
+export function withoutKeyOfAnotherEvent(event: CloudEvent): CloudEvent {
   const key = attributeOf(event, IDEMPOTENCY_KEY_EXTENSION) ?? "";
   if (!isKeyOfAnotherEvent(key, event.type, attributeOf(event, "subject"), event.id)) return event;
   const attributes = { ...event.attributes };
@@ -16,7 +16,10 @@ export function withoutForeignKey(event: CloudEvent): CloudEvent {
   return { ...event, attributes };
 }
 
-/** The further attributes that Weir compares if an event's key is derived, as one text. Undefined for any other event. */
+/**
+ * If two events have the same derived key, Weir also compares their ids, media types, schemas and extensions. Returns those
+ * attributes as one text, or undefined if the event's key is not derived.
+ */
 export function comparedWithDerivedKey(event: CloudEvent): string | undefined {
   if (!DERIVED_KEY.test(attributeOf(event, IDEMPOTENCY_KEY_EXTENSION) ?? "")) return undefined;
   const names = Object.keys(event.attributes).filter((name) => !isCoreAttribute(name));

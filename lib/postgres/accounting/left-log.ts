@@ -5,7 +5,12 @@ import { type LogStarts } from "../log/positions.ts";
 import { logStartTimes } from "../log/resets.ts";
 
 /**
- * SQL condition: the events topic no longer has this offset, or the row is from before it was recreated or moved to Kafka.
+ * SQL condition: whether the record at a position has left the event log. That is so in three cases:
+ *
+ * - The offset is below the start of its partition.
+ * - The position was recorded before the topic was recreated, so its offset now belongs to another record.
+ * - The position is in the PostgreSQL log, and the installation has since moved to Kafka.
+ *
  * The statement's parameter $2 must be the events topic, and $3 the result of {@link startsAsArray}.
  */
 export const leftLog = (topic: string, partition: string, offset: string, recordedAt: string): string => `

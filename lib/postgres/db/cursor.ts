@@ -34,7 +34,9 @@ export async function forEachRow(
   await tx.query({ text: `declare chunked no scroll cursor for ${text}`, values });
   let chunk = await fetchChunk();
   // The next chunk is fetched while this one is visited, which hides the round trips to a distant database.
-  while (chunk.length === CHUNK_ROWS)
-    [chunk] = await Promise.all([fetchChunk(), forEachInTurns(chunk, undefined, visit)]);
+  while (chunk.length === CHUNK_ROWS) {
+    const [nextChunk] = await Promise.all([fetchChunk(), forEachInTurns(chunk, undefined, visit)]);
+    chunk = nextChunk;
+  }
   await Promise.all([tx.query({ text: "close chunked" }), forEachInTurns(chunk, undefined, visit)]);
 }

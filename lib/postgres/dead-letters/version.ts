@@ -4,7 +4,8 @@ import { type Database } from "../db/pool.ts";
 // takes 7, a reader sees 7 and counts the rows, and the writer then commits a row that the reader has missed. So 7 is a version
 // only if no writer is at work after it has been read. A writer holds its lock on the table until its changes are visible.
 
-// After a failover or a restore, the sequence can reach the same value with other rows.
+// The version includes the server's start time, because after a failover or a restore the sequence can reach the same value
+// with other rows.
 const READ_VERSION = `
 select concat(pg_postmaster_start_time(), '/', pg_sequence_last_value('consumer.dead_letter_version')) as version`;
 

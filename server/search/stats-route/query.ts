@@ -52,7 +52,10 @@ function problemOfParameter(name: string, query: URLSearchParams): string | unde
   return query.getAll(name).length > 1 && !REPEATED.includes(name) ? "Give it only once." : undefined;
 }
 
-/** A query reads "+" as a space, and few people encode the sign of an offset such as "+01:00". */
+/**
+ * Puts back a plus sign that the URL's query has turned into a space, because few people encode it. That is the sign in
+ * "+01:00", "2026-11-01T09:30:00+01:00" and "now+1h".
+ */
 function withPlusSign(text: string): string {
   return text.replace(/(^|T[\d:.]+|^now) (?=\d)/i, "$1+");
 }

@@ -21,7 +21,8 @@ function replacedOfWebhook(draft: Draft, stored: Webhook): string[] {
   if (stored.secretUrl && draft.url.trim() !== stored.url) paths.push("url");
   for (const name of Object.keys(stored.headers)) {
     const row = findRow(draft.headers, name);
-    if (row?.value !== "") paths.push(`headers[${row?.name.trim() ?? name}]`);
+    const keepsHeader = row !== undefined && row.value === "";
+    if (!keepsHeader) paths.push(`headers[${row?.name.trim() ?? name}]`);
   }
   const keepsClientSecret = draft.hasOAuth && draft.oauth.clientSecret === "";
   if (stored.oauth !== undefined && !keepsClientSecret) paths.push("oauth.clientSecret");
