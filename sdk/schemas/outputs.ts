@@ -30,7 +30,10 @@ export function isSame(
 ): boolean {
   // JSON.stringify writes -0 as 0, which Object.is alone would take for a change.
   if (first === changed || Object.is(first, changed) || seen.has(first)) return true;
-  if (!isContainer(first) || !isContainer(changed)) return !Object.is(first, again);
+  if (!isContainer(first) || !isContainer(changed)) {
+    const differsEachTime = !Object.is(first, again);
+    return differsEachTime && isOfSameKind(first, changed);
+  }
   seen.add(first);
   const firstMembers = membersOf(first);
   const changedMembers = membersOf(changed);
@@ -40,6 +43,11 @@ export function isSame(
     keys.length === Object.keys(changedMembers).length &&
     keys.every((key) => isSame(firstMembers[key], changedMembers[key], laterMembers[key], seen))
   );
+}
+
+/** A random id or the current time can differ from one validation to the next, but it does not become null or NaN by chance. */
+function isOfSameKind(first: unknown, changed: unknown): boolean {
+  return typeof changed === typeof first && changed !== null && !Number.isNaN(changed);
 }
 
 /** The strings in an output, at any depth. */

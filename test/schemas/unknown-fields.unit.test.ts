@@ -101,6 +101,38 @@ test.each<[string, z.ZodType, unknown]>([
     { retry_count: 0 },
   ],
   [
+    "a key that a preprocess turns into an optional list",
+    z.preprocess(
+      ({ csv }: Parsed) => ({ tags: typeof csv === "string" ? csv.split(",") : null }),
+      z.object({ tags: z.array(text).nullable() }),
+    ),
+    { csv: "a,b" },
+  ],
+  [
+    "a key that a preprocess turns into an optional date",
+    z.preprocess(
+      ({ paid }: Parsed) => ({ paidAt: typeof paid === "string" ? new Date(paid) : undefined }),
+      z.object({ paidAt: z.date().optional() }),
+    ),
+    { paid: "2026-11-30" },
+  ],
+  [
+    "a key that decides whether a preprocess makes a random id",
+    z.preprocess(
+      ({ tracked }: Parsed) => ({ trackingId: tracked === true ? crypto.randomUUID() : null }),
+      z.object({ trackingId: text.nullable() }),
+    ),
+    { tracked: true },
+  ],
+  [
+    "a key that a preprocess adds to a random number",
+    z.preprocess(
+      ({ seconds }: Parsed) => ({ delay: Number(seconds) + Math.random() }),
+      z.object({ delay: z.any() }),
+    ),
+    { seconds: 5 },
+  ],
+  [
     "the extra keys of a renamed loose object",
     z.looseObject({ user_id: text }).transform(camelCase),
     { user_id: "1", more_data: { a: 2 } },
