@@ -60,7 +60,11 @@ const SECRET_URLS = [
 const CREDENTIAL_NAMES =
   `token accessToken authtoken hub.verify_token secret client_secret secret_id key key2 apikey apiKey
   API_KEY x-api-key subscription-key routing_key sig signature auth Authorization pass password passwd passcode
-  passphrase auth_code accessCode`.split(/\s+/);
+  passphrase auth_code accessCode signature_v2 token_v2 webhook_secret_prod password_prod`.split(/\s+/);
+
+const AMBIGUOUS_NAMES =
+  `x-vercel-protection-bypass authhash basicauth hmacsig securitycode security_code apicode userpass pwd jwt hmac
+  credential`.split(/\s+/);
 
 const ORDINARY_PATHS =
   `orderConfirmationWebhook OrderConfirmationWebhookV2 orderconfirmationwebhook ORDERCONFIRMATIONWEBHOOK
@@ -84,6 +88,12 @@ test.each(SECRET_URLS)("the URL of %s seems to contain a token", (_, url) => {
 
 test.each(CREDENTIAL_NAMES)("the parameter %s is a credential, whatever its value", (name) => {
   expect(urlHasToken(`https://example.com/hook?version=2&${name}=abc`)).toBe(true);
+});
+
+test.each(AMBIGUOUS_NAMES)("the parameter %s is a credential if its value looks random", (name) => {
+  for (const value of [HEX, UUID, "aB3dE6gH9jK2"])
+    expect(urlHasToken(`https://example.com/hook?${name}=${value}`)).toBe(true);
+  expect(urlHasToken(`https://example.com/hook?${name}=true`)).toBe(false);
 });
 
 test.each([

@@ -22,10 +22,14 @@ const TOKEN_HOSTS = [
 // These match a parameter's name in lower case, with a space between its words.
 const CREDENTIAL_NAME =
   /(token|secret|key|signature|passw(or)?d|pass ?(phrase|code)|(auth|authorization|access) ?code)( (id|value))?$|\b(sig|o?auth|authori[sz]ation|authentication|pass)$/;
+/** These words name a credential wherever they stand, as in "webhook_secret_prod". */
+const CREDENTIAL_WORD = /\b(token|secret|signature|password)\b(?! (type|method|version)$)/;
 const ORDINARY_KEY =
   /\b(partition|shard|sort|group|cache|idempotency|dedup|project|issue|tenant|event|object|public) ?key$|(mon|tur|hoc|hot)key$/;
-/** A name that suggests a credential only if its value agrees, such as "verification_code". */
-const AMBIGUOUS_NAME = /token|key|secret|\b(sig|sign|signed|o?auth|pass|code)\b/;
+/** A name that suggests a credential only if its value agrees, such as "verification_code" or "authhash". */
+const AMBIGUOUS_NAME = /token|key|secret|sig|auth|pass|code|pwd|jwt|hmac|credential/;
+/** Everyday words that contain a part of such a name by chance. */
+const ORDINARY_WORDS = /\b(author|assign\w*|design\w*|signal|passenger|barcode)s?\b/g;
 
 /** As long and as varied as the token of Slack, Discord, Mattermost or Telegram, and unlike a UUID. */
 const TOKEN_SHAPE = /^(?=.*[a-z])(?=.*[A-Z])(?=.*\d)[\w:-]{20,}$|^[A-Za-z\d]{24,}$/;
@@ -58,7 +62,9 @@ function isCredential(parameter: string, value: string): boolean {
   const name = words.join(" ").toLowerCase();
   if (name === "code") return value.length > MAX_ORDINARY_CODE_LENGTH;
   if (CREDENTIAL_NAME.test(name) && !ORDINARY_KEY.test(name)) return true;
-  return AMBIGUOUS_NAME.test(name) && value.length >= MIN_TOKEN_LENGTH && !isMadeOfWords(value);
+  if (CREDENTIAL_WORD.test(name)) return true;
+  const isAmbiguous = AMBIGUOUS_NAME.test(name.replaceAll(ORDINARY_WORDS, ""));
+  return isAmbiguous && value.length >= MIN_TOKEN_LENGTH && !isMadeOfWords(value);
 }
 
 function isMadeOfWords(text: string): boolean {
