@@ -48,9 +48,10 @@ export function findSuspects(root: unknown, rootContext: Context): Suspect[] {
     }
     for (const key of Object.keys(value)) {
       const member = value[key];
+      // The value must match, because a transform can add a key that happens to have the name of an unknown one.
+      // An inherited property counts too, such as the name of an Error.
+      if (output[key] === member) continue;
       const isInOutput = Object.hasOwn(output, key);
-      // The value must match too, because a transform can add a key that happens to have the name of an unknown one.
-      if (isInOutput && output[key] === member) continue;
       const claim = claimOn(leaves, key);
       const memberOutput = isInOutput ? output[key] : undefined;
       if (claim === "undeclared" && hasAllOf(memberOutput, member)) continue;

@@ -22,7 +22,7 @@ const MAX_PATHS_PER_DECLARATION = 50;
 
 const REFUSALS: Readonly<Partial<Record<Suspect["claim"], string>>> = {
   disputed:
-    "one branch of a union has this field, but the validator takes another branch, which ignores it. To send the field, put the wider branch first. Otherwise remove it from the data.",
+    "one branch of a union has this field, but the validator takes another branch, which ignores it. If the field is private, remove it from the data. To send it, put the wider branch first, or add the field to every branch that accepts this data.",
   allowed:
     "the schema ignores this key, but does not show whether it is a field. To send it, declare it with a type. Otherwise remove it from the data.",
 };

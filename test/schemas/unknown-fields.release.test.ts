@@ -137,8 +137,10 @@ describe("with Valibot", () => {
   });
 
   test("a record's key that the validator skips is sent", () => {
-    const { record, number } = valibot();
-    expect(send(record(number), { prototype: 2, production: 4 })).toEqual({ prototype: 2, production: 4 });
+    const v = require("valibot");
+    const data = { prototype: 2, constructor: 3, production: 4 };
+    const schemas = [v.record(v.string(), v.number()), v.record(v.string(), v.unknown()), v.looseObject({})];
+    for (const schema of schemas) expect(send(schema, data)).toEqual(data);
   });
 });
 
@@ -165,6 +167,15 @@ describe("with Effect 3", () => {
 
 describe("with Effect 4", () => {
   testUnknownFields(effect4);
+
+  test("the name of an encoded Error is sent, although the decoded Error only inherits it", () => {
+    const { Schema: S } = require("effect");
+    const schema = S.Struct({ cause: S.Defect() });
+    const data = S.encodeSync(schema)({ cause: new Error("No stock") });
+    expect(send(S.toStandardSchemaV1(schema), data)).toEqual({
+      cause: { name: "Error", message: "No stock" },
+    });
+  });
 
   test("a key that a record's key schema rejects is left out", () => {
     const { Schema: S } = require("effect");

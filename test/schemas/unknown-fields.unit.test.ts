@@ -132,6 +132,7 @@ test.each<[string, z.ZodType, unknown]>([
     ),
     { seconds: 5 },
   ],
+  ["JSON that a transform renames", z.json().transform(camelCase), { user_id: "1" }],
   [
     "the extra keys of a renamed loose object",
     z.looseObject({ user_id: text }).transform(camelCase),
@@ -236,6 +237,7 @@ test.each<[string, z.ZodType, unknown, string]>([
     { payload: { id: "1", currency: "JPY" } },
     WIDER_FIRST,
   ],
+  ["JSON that a transform parses", z.json().transform((value) => user.parse(value)), row, NOT_SHOWN],
   ["a loose object whose transform omits a key", z.looseObject({}).transform(omitHash), row, NOT_SHOWN],
   [
     "one omitted key among many renamed ones",

@@ -2,6 +2,7 @@ import type { StandardSchema } from "../schema.ts";
 import {
   ANY,
   cached,
+  deferred,
   literalOf,
   NEVER,
   objectOf,
@@ -29,6 +30,8 @@ export interface ValibotSchema extends StandardSchema {
   readonly wrapped: ValibotSchema;
   getter(input: unknown): ValibotSchema;
 }
+
+const SKIPPED_KEYS = new Set(["__proto__", "prototype", "constructor"]);
 
 /** Reads the structure of a schema of Valibot. */
 export const shapeOfValibot: (schema: ValibotSchema) => Shape = cached((schema) => {
@@ -60,12 +63,13 @@ function read(schema: ValibotSchema): Shape {
       return literalOf(...schema.options);
     case "object":
     case "strict_object":
+      return objectOf(Object.entries(schema.entries), shapeOfValibot);
     case "object_with_rest":
-      return objectOf(Object.entries(schema.entries), shapeOfValibot, rest);
+      return withRest(schema.entries, rest!);
     case "loose_object":
-      return objectOf(Object.entries(schema.entries), shapeOfValibot, ANY);
+      return withRest(schema.entries, ANY);
     case "record":
-      return objectOf([], shapeOfValibot, shapeOfValibot(schema.value));
+      return withRest({}, shapeOfValibot(schema.value));
     case "array":
       return { kind: "array", items: [], rest: shapeOfValibot(schema.item) };
     case "tuple":
@@ -97,4 +101,12 @@ function read(schema: ValibotSchema): Shape {
     default:
       return ANY;
   }
+}
+
+/** An object that also accepts every other key. */
+function withRest(entries: ValibotSchema["entries"], rest: Shape): Shape {
+  // Valibot leaves these keys out of its output, although the schema accepts them. As deferred shapes they count as declared.
+  const skipped = deferred(() => rest);
+  const object = objectOf(Object.entries(entries), shapeOfValibot);
+  return { ...object, rest: (key) => (SKIPPED_KEYS.has(key) ? skipped : rest) };
 }

@@ -106,12 +106,21 @@ function read(schema: ZodSchema): Shape {
       return deferred(() => shapeOfZod(def.getter()));
     case "pipe":
     case "pipeline":
-      return pipeOf(shapeOfZod(def.in), shapeOfZod(def.out));
+      // `z.json()` says no more about fields than `z.unknown()` does, so the next stage decides which keys count.
+      return pipeOf(isAnyJson(def.in) ? ANY : shapeOfZod(def.in), shapeOfZod(def.out));
     case "effects":
       return def.effect.type === "preprocess" ? pipeOf(ANY, shapeOfZod(def.schema)) : shapeOfZod(def.schema);
     default:
       return ANY;
   }
+}
+
+/** Recognises `z.json()`, which is a lazy union that has a record of itself. */
+function isAnyJson(schema: ZodSchema): boolean {
+  const def = schema._zod?.def;
+  if (def?.type !== "lazy") return false;
+  const union = def.getter()._zod!.def;
+  return union.type === "union" && union.options.some((option) => option._zod!.def.valueType === schema);
 }
 
 function restOf({ catchall, unknownKeys }: Definition): Shape | undefined {
