@@ -6,7 +6,7 @@ import { type FeatureParts, rpcService } from "../feature.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
 import { createAggregateMemory } from "./aggregate-memory.ts";
 import { createExportAdmission } from "./export-admission.ts";
-import { findKeptSince } from "./kept-since.ts";
+import { findKeptSinceIfAsked } from "./kept-since.ts";
 import { mayHaveLostEvents } from "./known-losses.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
@@ -36,7 +36,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     waitForStoring: createWaitForStoring(context),
     mayHaveLost: (signal) => mayHaveLostEvents(exportDatabase, sources, signal),
     mayHaveErased: (signal) => hasErasedItems(exportDatabase, signal),
-    keptSince: (query, signal) => findKeptSince(retention, query, signal),
+    keptSince: (query, signal) => findKeptSinceIfAsked(retention, query, signal),
     budgetMs: config.search.partialBudgetMs,
     facetExtensions: config.facets.extensions,
     telemetry,

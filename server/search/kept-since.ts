@@ -1,3 +1,4 @@
+import { earliestStatedTimes } from "#core/aggregate/gaps.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
 import { timeBounds } from "#core/filter/time-bounds.ts";
 import { mayMatchEvents } from "#core/retention/may-match.ts";
@@ -14,7 +15,7 @@ export type ReaderQuery = Pick<OrderedQuery, "filter" | "now" | "visibility">;
 /** Where to find out what retention has removed. */
 export interface RetentionSource {
   readonly database: Database;
-  readonly store: Pick<StoredLog, "retained">;
+  readonly store: Pick<StoredLog, "retained" | "logFloor">;
   /** The events topic. */
   readonly topic: string;
 }
@@ -32,6 +33,25 @@ export async function findKeptSince(
   const short = findShortCutoff(await listShortParts(source.database, signal), query);
   const time = Math.max(long, short);
   return time === -Infinity ? undefined : BigInt(time) * 1_000n;
+}
+
+/** Like {@link findKeptSince}, but returns undefined unless the filter expressly asks for a time whose events may have expired. */
+export async function findKeptSinceIfAsked(
+  source: RetentionSource,
+  query: ReaderQuery,
+  signal: AbortSignal,
+): Promise<bigint | undefined> {
+  const { time, receiveTime } = earliestStatedTimes(query);
+  if (time === undefined && receiveTime === undefined) return undefined;
+  const keptSince = await findKeptSince(source, query, signal);
+  if (keptSince === undefined) return undefined;
+  if (time !== undefined && time < keptSince) return keptSince;
+  if (receiveTime === undefined) return undefined;
+  if (receiveTime < keptSince) return keptSince;
+  // An event expires by its `time`, so an event that came late can expire soon after it was received.
+  const floor = await source.store.logFloor(source.topic, signal);
+  const lastRemovedReceiveMs = floor.receiveTime ?? -Infinity;
+  return Number(receiveTime / 1_000n) <= lastRemovedReceiveMs ? keptSince : undefined;
 }
 
 /** In milliseconds since 1970, or -Infinity. */

@@ -18,6 +18,7 @@ import { DAY_MS, maintain, MONTH, noonOf, shortRule } from "./fixture.ts";
 
 const soon = { timeout: 60_000, interval: 200 };
 const OLD = new Date(noonOf(2)).toISOString();
+const AFTER_OLD = new Date(MONTH + 2 * DAY_MS).toISOString();
 const SINCE = `time >= "${new Date(MONTH).toISOString()}"`;
 const stack = new AsyncDisposableStack();
 let site: Installation;
@@ -25,6 +26,7 @@ let db: Database;
 let shop: Awaited<ReturnType<typeof createApplication>>;
 let callers: Readonly<Record<"operator" | "narrow" | "tenant" | "viewer", Clients>>;
 let expiredAt: string;
+let afterPublishing: string;
 
 const event = (source: string, type: string, id: string, time: string) =>
   sketch({ source, type, id, time, tenant: "acme" }, '{"amount": 1}');
@@ -52,6 +54,7 @@ beforeAll(async () => {
     await operator.ingest.createEvent({ event: old, waitFor: Stage.STORED })
   ).receipt!.position!;
   expiredAt = `${topic}/${partition}/${offset}`;
+  afterPublishing = new Date(Date.now() + 1).toISOString();
   await weir.startWorker({
     WEIR_WORKER_ROLES: "maintain",
     WEIR_RETENTION: "13mo",
@@ -100,6 +103,24 @@ describe.each(["operator", "narrow", "tenant", "viewer"] as const)("for the toke
       });
     },
   );
+
+  test.each([
+    `receive_time >= now-1h`,
+    `receive_time >= now-1h time < "${AFTER_OLD}"`,
+    `time < "${AFTER_OLD}" OR time >= now-1h`,
+    `(${SINCE} AND time < "${AFTER_OLD}") OR id = new`,
+    `NOT time < "${OLD}"`,
+  ])("a sum is incomplete however its filter asks for the expired reading: %#", async (filter) => {
+    expect(await sum(callers[name], filter)).toMatchObject({
+      complete: false,
+      keptSince: expect.any(Number),
+    });
+  });
+
+  test("a sum of what has arrived since the last expired event is complete", async () => {
+    const filter = `receive_time >= "${afterPublishing}" type = reading`;
+    expect(await sum(callers[name], filter)).toMatchObject({ complete: true });
+  });
 
   test("a sum that ends before the short retention began is complete", async () => {
     const [from, before] = [MONTH - DAY_MS, MONTH].map((time) => new Date(time).toISOString());

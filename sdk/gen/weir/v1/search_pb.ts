@@ -832,9 +832,10 @@ export type AggregateResult = Message<"weir.v1.AggregateResult"> & {
   possiblyErased: bigint;
 
   /**
-   * Set if the filter starts or ends before this time, and retention has removed events from before it. A caller who
-   * may not read every event gets the start of the retention period, whether or not there were older events. The
-   * short retention counts only if the filter may match the sources and types of the events that it has removed.
+   * Set if retention has removed events from before this time, and the filter names an earlier time. A filter without a
+   * start in `time` also gets it if it names a `receive_time` for which events have expired. A caller who may not read
+   * every event gets the start of the retention period, whether or not there were older events. The short retention
+   * counts only if the filter may match the sources and types of the events that it has removed.
    *
    * @generated from field: google.protobuf.Timestamp kept_since = 13;
    */
