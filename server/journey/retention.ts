@@ -2,7 +2,7 @@ import { shortAge, shortDaysOf } from "#core/retention/rule.ts";
 import { matchesSource } from "#core/retention/sources.ts";
 import { describeAge, describeRule } from "#core/retention/wording.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { findShortPart, listShortParts } from "#postgres/retention/short-parts.ts";
+import { findShortPart, hasExpiredWhole, listShortParts } from "#postgres/retention/short-parts.ts";
 import { readLastRetention } from "#postgres/retention/sizes.ts";
 
 /** An event that is stored or has expired. */
@@ -27,18 +27,18 @@ export async function describeRetentionOf(
     event.time === undefined
       ? parts.findLast(({ removedBefore }) => removedBefore !== undefined)
       : findShortPart(parts, event.source, Number(event.time / 1_000n));
+  const long = `Weir ${describeRule({ ...rule, short: undefined })}.`;
   if (part !== undefined) {
-    const hasExpiredWhole = (part.expiredBefore ?? -Infinity) >= part.before;
-    // An event that arrives after its part has expired whole is stored outside that part.
-    const isInPart = !(event.isStored && hasExpiredWhole);
+    const isInPart = !(event.isStored && hasExpiredWhole(part));
     const days = shortDaysOf(rule, part.pattern);
     if (isInPart && days !== undefined)
       return `The short retention applies: Weir deletes the events of ${part.pattern} after ${describeAge(shortAge(days))}.`;
     if (!event.isStored && part.removedBefore !== undefined)
       return `The events of ${part.pattern} had a short retention at that time.`;
+    if (event.isStored && isInPart)
+      return `The long retention applies, unless you give ${part.pattern} a short retention again: ${long}`;
   }
 
-  const long = `Weir ${describeRule({ ...rule, short: undefined })}.`;
   if (rule.short === undefined) return rule.age === undefined ? undefined : `The retention applies: ${long}`;
   if (!rule.short.sources.some((pattern) => matchesSource(pattern, event.source)))
     return `The long retention applies: ${long}`;

@@ -1,5 +1,5 @@
 import { joinFilters } from "#core/filter/conjuncts.ts";
-import { timeIs } from "#core/filter/time-bounds.ts";
+import { type Filter } from "#core/filter/tree.ts";
 import { type Shortening } from "#core/retention/consent.ts";
 import { filterOfPattern } from "#core/retention/sources.ts";
 import { type EventSearch } from "#core/store/search.ts";
@@ -10,8 +10,8 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 export interface CountOptions {
   /** Counting stops at this number. */
   readonly limit: number;
-  /** Counts only the events before this time, in milliseconds since 1970. */
-  readonly before?: number | undefined;
+  /** Counts only the events that also match this filter. */
+  readonly among?: Filter | undefined;
   readonly signal?: AbortSignal;
 }
 
@@ -21,11 +21,11 @@ const BUDGET_MS = 10_000;
 export async function countAffected(
   events: Pick<EventSearch, "count">,
   { pattern }: Shortening,
-  { limit, before, signal }: CountOptions,
+  { limit, among, signal }: CountOptions,
 ): Promise<{ readonly count: number; readonly isExact: boolean }> {
   const filter = joinFilters("and", [
     ...(pattern === undefined ? [] : [filterOfPattern(pattern)]),
-    ...(before === undefined ? [] : [timeIs("<", BigInt(before) * 1_000n)]),
+    ...(among === undefined ? [] : [among]),
   ]);
   const query = { filter, now: Date.now(), visibility: ALL_EVENTS, order: "time desc", limit } as const;
   try {

@@ -1,21 +1,28 @@
 import { formatBytes } from "#core/byte-size.ts";
+import { joinFilters } from "#core/filter/conjuncts.ts";
+import { timeIs } from "#core/filter/time-bounds.ts";
+import { type Filter } from "#core/filter/tree.ts";
 import { listShortenings, type Shortening } from "#core/retention/consent.ts";
 import { type RetentionRule } from "#core/retention/rule.ts";
+import { covers, filterOfPattern } from "#core/retention/sources.ts";
 import { describeAge, describeRule, formatSettings } from "#core/retention/wording.ts";
 import { subtractAge } from "#core/store/age.ts";
 import { periodOfSize } from "#core/store/periods.ts";
 import { type EventReader } from "#core/store/store.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { confirmRule, readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
+import { hasExpiredWhole, listShortParts, type ShortPart } from "#postgres/retention/short-parts.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { OperatorError } from "#runtime/service.ts";
 
 import { countAffected } from "./affected.ts";
 
+type Events = Pick<EventReader, "count" | "usage">;
+
 /** One run of `weir retention confirm`. */
 export interface Confirmation {
   readonly db: Database;
-  readonly events: Pick<EventReader, "count" | "usage">;
+  readonly events: Events;
   /** The settings to confirm. */
   readonly own: RetentionRule;
   /** If given, the only settings that may be confirmed, as words of the form NAME=VALUE. */
@@ -43,7 +50,11 @@ export async function confirmRetention({ db, events, own, only, say, ask }: Conf
       "\nThese settings need no consent. If the workers have others, run this again with the workers' settings.",
     );
   say(`With the confirmed settings, it ${describeRule(confirmed)}.\n`);
-  for (const shortening of shortenings) say(await describeEffect(events, shortening));
+  for (const shortening of shortenings) {
+    const { pattern } = shortening;
+    if (pattern === undefined) say(await describeLongEffect(events, shortening));
+    else say(await describeShortEffect(db, events, shortening, pattern));
+  }
   if (only !== undefined && formatSettings(parseSettings(only)) !== settings)
     throw new OperatorError(
       `Nothing was changed, because these are not the settings that --only allows: ${only}`,
@@ -55,28 +66,45 @@ export async function confirmRetention({ db, events, own, only, say, ask }: Conf
   );
 }
 
-async function describeEffect(events: Confirmation["events"], shortening: Shortening): Promise<string> {
-  const { age, drop, pattern } = shortening;
-  if (pattern !== undefined)
-    return (
-      `Weir would delete the new events of ${pattern} for good after ${describeAge(age)}. ` +
-      `Stored events of ${pattern}: ${await describeAmount(events, shortening)}. ` +
-      "Those keep the long retention, unless they already have a short one."
-    );
-  const before = periodOfSize(subtractAge(new Date(), age).getTime(), "day").from;
+async function describeLongEffect(events: Events, shortening: Shortening): Promise<string> {
+  const { age, drop } = shortening;
+  const cutoff = periodOfSize(subtractAge(new Date(), age).getTime(), "day").from;
+  const thatOld = await describeAmount(events, shortening, timeIs("<", BigInt(cutoff) * 1_000n));
   return (
     `Weir would ${drop ? "delete every event for good" : "detach every event"} after ${describeAge(age)}. ` +
-    `Stored events that are that old already: ${await describeAmount(events, shortening, before)}. ` +
+    `Stored events that are that old already: ${thatOld}. ` +
     "Each goes as soon as its whole table partition is that old, which can take up to a month."
   );
 }
 
-async function describeAmount(
-  events: Confirmation["events"],
+async function describeShortEffect(
+  db: Database,
+  events: Events,
   shortening: Shortening,
-  before?: number,
+  pattern: string,
 ): Promise<string> {
-  const { count, isExact } = await countAffected(events, shortening, { limit: MAX_COUNTED, before });
+  const effect =
+    `Weir would delete the new events of ${pattern} for good after ${describeAge(shortening.age)}. ` +
+    `Stored events of ${pattern}: ${await describeAmount(events, shortening)}.`;
+  // A part goes on taking its sources' events after they have left the setting, until its table partition ends.
+  const parts = (await listShortParts(db)).filter(
+    (part) => covers(pattern, part.pattern) && !hasExpiredWhole(part),
+  );
+  const inParts = joinFilters("or", parts.map(filterOfPart));
+  if (inParts === undefined) return `${effect} Those keep the long retention.`;
+  return (
+    `${effect} Weir would delete ${await describeAmount(events, shortening, inParts)} of them at that age too, ` +
+    "because they are in the tables of a short retention. The others keep the long retention."
+  );
+}
+
+function filterOfPart({ pattern, from, before }: ShortPart): Filter {
+  const times = [timeIs(">=", BigInt(from) * 1_000n), timeIs("<", BigInt(before) * 1_000n)];
+  return { kind: "and", of: [filterOfPattern(pattern), ...times] };
+}
+
+async function describeAmount(events: Events, shortening: Shortening, among?: Filter): Promise<string> {
+  const { count, isExact } = await countAffected(events, shortening, { limit: MAX_COUNTED, among });
   const { bytesPerEvent } = await events.usage();
   const size = count === 0 ? "" : ` (about ${formatBytes(count * bytesPerEvent)})`;
   return `${count.toLocaleString("en")}${isExact ? "" : " or more"}${size}`;

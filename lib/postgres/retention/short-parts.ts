@@ -60,6 +60,11 @@ export function findShortPart(
   );
 }
 
+/** Whether all of a part's time has expired. An event that arrives after that is stored outside the part. */
+export function hasExpiredWhole({ expiredBefore, before }: ShortPart): boolean {
+  return expiredBefore !== undefined && expiredBefore >= before;
+}
+
 /** Records a new part, and returns its id. */
 export async function insertShortPart(tx: Tx, pattern: string, { from, before }: TimeSpan): Promise<number> {
   const { rows } = await tx.query<{ id: number }>({
