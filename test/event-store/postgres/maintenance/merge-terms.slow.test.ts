@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 
+import { listPartitions, type Partition } from "#event-store/postgres/partitions/catalog.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
@@ -10,6 +11,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 import { createIndexTerms } from "#event-store/postgres/maintenance/merge-terms.ts";
 import { createRecordingLogger } from "../../../support/kafka/broker.ts";
 import { openDatabase, sketchEvent } from "../../../support/postgres/fixture.ts";
+import { queryOnce } from "../../../support/postgres/query.ts";
 import { createTestDatabase } from "../../../support/database.ts";
 
 const soon = { timeout: 30_000, interval: 25 };
@@ -55,6 +57,23 @@ test("pending entries are merged, and are found both before and after", async ()
   expect((await mergeTerms(db))!.bytes).toBeGreaterThan(8_192);
   expect(await countFound(searching)).toBe(500);
   expect(await mergeTerms(db)).toEqual({ bytes: 0 });
+});
+
+test("a table that retention drops during a merge is no error", async () => {
+  await using database = await createTestDatabase();
+  await using db = openDatabase(database.url);
+  await using dropping = openDatabase(database.url);
+  const [{ name }] = (await listPartitions(db.pool)) as [Partition];
+  const waiting =
+    "select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
+  const { merging } = await transaction(dropping, async (tx) => {
+    await tx.query({ text: `alter table events.event detach partition events.${name}` });
+    await tx.query({ text: `drop table events.${name}` });
+    const merging = Promise.allSettled([mergeTerms(db)]);
+    await expect.poll(() => queryOnce(database.url, waiting), soon).toHaveLength(1);
+    return { merging };
+  });
+  expect(await merging).toMatchObject([{ status: "fulfilled" }]);
 });
 
 test("writers leave all merging to the index role", async () => {
