@@ -13,7 +13,7 @@ export function formatTime(micros: bigint): string {
 }
 
 /** Says what is on hold. */
-export function describeHold({ heldAt }: Hold): string {
+export function describeHold({ heldAt }: Pick<Hold, "heldAt">): string {
   return `${TITLE}, since ${formatTime(heldAt)}.`;
 }
 

@@ -1,6 +1,6 @@
 import { type Checks, inspect } from "#postgres/diagnose.ts";
 import { COPY, COPY_OR_REFRESHED, isCopy, mayHaveBeenRefreshed } from "#postgres/restores/copies.ts";
-import { findHold } from "#postgres/restores/hold.ts";
+import { findStartOfHold } from "#postgres/restores/hold.ts";
 import { findSequencesBehind } from "#postgres/db/sequences.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
@@ -14,9 +14,9 @@ export const RESTORE_CHECKS: Checks = {
     const { tables } = await inspect<{ tables: string[] }>(client, TABLES);
     if (tables.includes("original") && (await isCopy(client)))
       return { status: "problem", ...((await mayHaveBeenRefreshed(client)) ? COPY_OR_REFRESHED : COPY) };
-    const hold = tables.includes("restore") ? await findHold(client) : undefined;
-    if (hold === undefined) return { status: "ok", message: "Nothing is on hold." };
-    return { status: "note", message: describeHold(hold), ...HOW_TO_RELEASE };
+    const heldAt = tables.includes("restore") ? await findStartOfHold(client) : undefined;
+    if (heldAt === undefined) return { status: "ok", message: "Nothing is on hold." };
+    return { status: "note", message: describeHold({ heldAt }), ...HOW_TO_RELEASE };
   },
   async sequences(client) {
     const behind = await findSequencesBehind(client);

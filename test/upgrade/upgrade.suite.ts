@@ -2,8 +2,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
+import { type Finding } from "#runtime/finding.ts";
 
 import { silentLogger } from "../support/logger.ts";
+import { diagnose } from "../support/postgres/diagnose.ts";
 import { isAtLeast, type Release } from "../support/programs/released.ts";
 import { hasHistory } from "../support/repository.ts";
 import { startWeir } from "../support/weir.ts";
@@ -60,6 +62,11 @@ export function describeUpgrades(versions: readonly Release[]): void {
     afterAll(() => stack.disposeAsync(), 60_000);
     const expectToWork = (kind: Kind): Promise<void> => upgraded.tests.get(kind)!(upgraded.after);
 
+    it("has had no problem in `weir doctor` before the migration", () => {
+      const problems = upgraded.findingsBefore.filter(({ status }) => status === "problem");
+      // The tests' PostgreSQL has fsync off.
+      expect(problems.filter(({ check }) => check !== "PostgreSQL durability")).toEqual([]);
+    });
     for (const kind of finished.filter((each) => "read" in each))
       it(`reads ${kind.name}`, async () => {
         // An answer may have fields that the release did not have.
@@ -74,6 +81,7 @@ type Test = (after: After) => Promise<void>;
 type Readings = ReadonlyMap<Kind, Promise<unknown>>;
 
 interface Upgraded {
+  readonly findingsBefore: readonly Finding[];
   readonly readBefore: Readings;
   readonly readAfter: Readings;
   readonly tests: ReadonlyMap<Kind, Test>;
@@ -105,12 +113,13 @@ async function writeAndUpgrade(
   // No worker runs between the two readings, so only the upgrade can make them differ.
   const readBefore = await read(finished, api);
   await old.server.stop();
+  const findingsBefore = Object.values(await diagnose(databaseUrl, env));
   await migrate({ url: databaseUrl, logger: silentLogger });
   const weir = stack.use(await startWeir({ databaseUrl, env }));
   const after = { weir, api: connect(weir.baseUrl, await weir.token()) };
   const readAfter = await read(finished, after.api);
   await weir.startWorker();
-  return { readBefore, readAfter, tests, after };
+  return { findingsBefore, readBefore, readAfter, tests, after };
 }
 
 /** Reads one kind after another. A failure is left for that kind's test to report. */

@@ -45,6 +45,15 @@ export async function findHold(target: Queryable): Promise<Hold | undefined> {
   return hold;
 }
 
+/** Returns when the current hold began. Unlike {@link findHold}, it also works on a database that has not been migrated yet. */
+export async function findStartOfHold(target: Queryable): Promise<bigint | undefined> {
+  const [hold] = await orm(target)
+    .select({ heldAt: restores.heldAt })
+    .from(restores)
+    .where(isNull(restores.releasedAt));
+  return hold?.heldAt;
+}
+
 /** Like {@link findHold}, and keeps others from changing the hold until the transaction ends. */
 export async function lockHold(tx: Tx): Promise<Hold | undefined> {
   const [hold] = await selectHold(tx).for("update");
