@@ -18,6 +18,8 @@ export const FILTER = 'source = "/shop"';
 const WATCHED_KEYS = ["row-a", "row-b"];
 const PUBLISHED_KEYS = ["call-a", "call-b"];
 const PAUSE_MS = 40;
+/** A key waits this far ahead of the slowest key. Otherwise the slower the machine, the longer the backlog that a move leaves. */
+const MAX_LEAD = 100;
 const PATIENT = { timeout: 90_000, interval: 250 };
 
 type Client = ReturnType<typeof createWeirClient<unknown>>;
@@ -53,6 +55,10 @@ export function createShop(weir: Client, url: string): Shop {
   async function produce(key: string, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const n = ledger.get(key)! + 1;
+      if (n > Math.min(...ledger.values()) + MAX_LEAD) {
+        await sleep(PAUSE_MS);
+        continue;
+      }
       const event = {
         source: "/shop",
         type: "counter.updated",
