@@ -5,7 +5,7 @@
   <dependencies>
     <dependency>
       <groupId>org.keycloak</groupId><artifactId>keycloak-quarkus-dist</artifactId>
-      <version>26.8.4</version><type>zip</type>
+      <version>26.7.3</version><type>zip</type>
       <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
     </dependency>
   </dependencies>

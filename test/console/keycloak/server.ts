@@ -10,7 +10,7 @@ import { fetchWithMaven, UTF8_NAMES } from "../../../dev/process/maven.ts";
 import { freePort } from "../../../dev/process/ports.ts";
 import { INSTALL_MS } from "../../support/install-limit.ts";
 
-const HOME = "keycloak-26.8.4";
+const HOME = "keycloak-26.7.3";
 
 /** A running Keycloak. Disposing stops it and deletes its data. */
 export interface Keycloak extends AsyncDisposable {
