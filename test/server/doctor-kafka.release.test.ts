@@ -69,13 +69,13 @@ test("passes a new installation, and changes nothing in Kafka or the database", 
 test.each(["platformatic", "kafkajs"])(
   "loads %s before it opens a connection, whose timeout that could use up",
   async (client) => {
-    // Only the entry point of kafkajs counts, because it loads a few small files with each kind of request.
+    // Only the entry points count, because both clients load a few small files with each kind of request.
     const observer = `
     import { subscribe } from "node:diagnostics_channel";
     import { registerHooks } from "node:module";
     subscribe("net.client.socket", () => console.error("connect"));
     registerHooks({ load(url, context, next) {
-      if (url.includes("/@platformatic/kafka/") || url.endsWith("/kafkajs/index.js")) console.error("load");
+      if (url.endsWith("/@platformatic/kafka/dist/index.js") || url.endsWith("/kafkajs/index.js")) console.error("load");
       return next(url, context);
     } });`;
     const env = {

@@ -20,7 +20,8 @@ import { hasHistory } from "../support/repository.ts";
 import { install } from "./installation.ts";
 import { CURRENT, isAtLeast, VERSIONS } from "../support/programs/released.ts";
 
-const REJECTION = "Stop this process, and start the current version";
+/** The database rejects an old release's statement by its minimum version, unless the statement names a column that is gone. */
+const REJECTION = /Stop this process, and start the current version|column .* does not exist/;
 const UNSUPPORTED = VERSIONS.filter((version) => !isAtLeast(version, MINIMUM.version));
 /** The releases that do not read the minimum version, so that the database has to reject their work. */
 const UNAWARE = VERSIONS.filter((version) => !isAtLeast(version, "0.6.0"));
@@ -31,7 +32,7 @@ function untilRejected(worker: Child, task: string): Promise<void> {
   const rejections = () =>
     readFileSync(worker.logFile, "utf8")
       .split("\n")
-      .filter((line) => line.includes(REJECTION));
+      .filter((line) => REJECTION.test(line));
   return expect.poll(rejections, SLOW).toContainEqual(expect.stringContaining(task));
 }
 
@@ -117,7 +118,7 @@ it.runIf(hasHistory()).each(UNAWARE.slice(1))(
     await untilRejected(worker, "due deliveries");
     await expect
       .poll(async () => (await deliveries.getRecovery({ name: recovery!.name })).recovery!.error, SLOW)
-      .toContain(REJECTION);
+      .toMatch(REJECTION);
     if (isAtLeast(version, "0.3.0")) await untilRejected(worker, "eras");
     expect(receiver.requests).toEqual([]);
 

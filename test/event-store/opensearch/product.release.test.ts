@@ -94,7 +94,8 @@ test.runIf(hasHistory())(
 
     using released = await checkOutReleased(RELEASES["0.2.0"]);
     const old = await fixture.weir.startWorker({}, released.root);
-    await expect.poll(() => logOf(old)).toMatch(/keeps its events in OpenSearch.*cannot be consumed/);
+    // It cannot even claim a partition, because its statement names a column that is gone.
+    await expect.poll(() => logOf(old)).toMatch(/batches\S* does not exist.*cannot be consumed/);
     await expect.poll(() => logOf(old)).toMatch(/deliver.*keeps its events in OpenSearch/);
     await old.stop();
     expect(await count("events.event")).toBe(0);
