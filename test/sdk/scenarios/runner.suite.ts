@@ -123,7 +123,6 @@ async function expectToPass(scenario: Scenario, driver: Driver, stage: Stage): P
       ? await startDatabaseProxy(login.href, hasSwitch(scenario) ? stage.oldServer!.port : undefined)
       : undefined;
   const other = neighbours && (await fixture.pull({ lease }));
-  if (neighbours?.events) await other!.publish(...events(neighbours.events).map((event) => event.id));
   using locks = new DisposableStack();
 
   const observer: Observer = {
@@ -212,6 +211,12 @@ async function expectToPass(scenario: Scenario, driver: Driver, stage: Stage): P
     }
   }
 
+  /** The scenario's own consumer must run first, or its neighbours could take the permit that is reserved for it. */
+  async function supplyNeighbours(count: number): Promise<void> {
+    await take({ until: { consumers: 1 } });
+    await other!.publish(...events(count).map((event) => event.id));
+  }
+
   async function judgeLedger(): Promise<void> {
     await take("stop");
     const usesDatabase = scenario.inbox === true || scenario.handler.startsWith("mark");
@@ -227,8 +232,14 @@ async function expectToPass(scenario: Scenario, driver: Driver, stage: Stage): P
   }
 
   try {
-    const steps = [{ publish: scenario.events }, { start: scenario }, ...(scenario.steps ?? [])];
-    for (const step of [...steps, { until: scenario.outcome }]) await take(step);
+    await take({ publish: scenario.events });
+    await take({ start: scenario });
+    if (neighbours?.events) await supplyNeighbours(neighbours.events);
+    for (const step of [...(scenario.steps ?? []), { until: scenario.outcome }]) await take(step);
+  } catch (error) {
+    // Stopping waits for the handlers, so one that still hangs would turn this failure into a timeout.
+    await take("endHangs");
+    throw error;
   } finally {
     // This also runs after a step has failed, because a broken rule is the better explanation.
     await judgeLedger();
