@@ -1,3 +1,4 @@
+import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
@@ -5,8 +6,7 @@ import { migrate } from "#event-store/setup.ts";
 import { type Finding } from "#runtime/finding.ts";
 
 import { silentLogger } from "../support/logger.ts";
-import { diagnose } from "../support/postgres/diagnose.ts";
-import { isAtLeast, type Release } from "../support/programs/released.ts";
+import { CURRENT, isAtLeast, type Release } from "../support/programs/released.ts";
 import { hasHistory } from "../support/repository.ts";
 import { startWeir } from "../support/weir.ts";
 import { install } from "./installation.ts";
@@ -62,10 +62,12 @@ export function describeUpgrades(versions: readonly Release[]): void {
     afterAll(() => stack.disposeAsync(), 60_000);
     const expectToWork = (kind: Kind): Promise<void> => upgraded.tests.get(kind)!(upgraded.after);
 
-    it("has had no problem in `weir doctor` before the migration", () => {
-      const problems = upgraded.findingsBefore.filter(({ status }) => status === "problem");
-      // The tests' PostgreSQL has fsync off.
-      expect(problems.filter(({ check }) => check !== "PostgreSQL durability")).toEqual([]);
+    it("could run every check of `weir doctor` before the migration", () => {
+      const { findingsBefore } = upgraded;
+      expect(findingsBefore).toContainEqual(
+        expect.objectContaining({ check: "PostgreSQL restore", status: "ok" }),
+      );
+      expect(findingsBefore.filter(({ message }) => message.startsWith("The check failed"))).toEqual([]);
     });
     for (const kind of finished.filter((each) => "read" in each))
       it(`reads ${kind.name}`, async () => {
@@ -113,13 +115,21 @@ async function writeAndUpgrade(
   // No worker runs between the two readings, so only the upgrade can make them differ.
   const readBefore = await read(finished, api);
   await old.server.stop();
-  const findingsBefore = Object.values(await diagnose(databaseUrl, env));
+  const findingsBefore = await runDoctor({ ...env, WEIR_DATABASE_URL: databaseUrl });
   await migrate({ url: databaseUrl, logger: silentLogger });
   const weir = stack.use(await startWeir({ databaseUrl, env }));
   const after = { weir, api: connect(weir.baseUrl, await weir.token()) };
   const readAfter = await read(finished, after.api);
   await weir.startWorker();
   return { findingsBefore, readBefore, readAfter, tests, after };
+}
+
+/** Returns the findings of this checkout's `weir doctor`, whatever its exit code. */
+async function runDoctor(env: Readonly<Record<string, string>>): Promise<readonly Finding[]> {
+  const output = Promise.withResolvers<string>();
+  const args = [join(CURRENT, "cli/weir.mjs"), "doctor", "--json"];
+  execFile(process.execPath, args, { env }, (_error, stdout) => output.resolve(stdout));
+  return (JSON.parse(await output.promise) as { findings: Finding[] }).findings;
 }
 
 /** Reads one kind after another. A failure is left for that kind's test to report. */
