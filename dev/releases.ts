@@ -14,4 +14,5 @@ export const RELEASES = {
   "0.11.0": "d60b944d",
   "0.12.0": "64aac6df",
   "0.13.0": "6794e336",
+  "0.14.0": "8dd495b3",
 } as const;
