@@ -7,16 +7,8 @@ import { confirmRule } from "#postgres/retention/confirmed-rule.ts";
 
 import { describeRetentionOf } from "../../server/journey/retention.ts";
 import { confirmRetention } from "../../workers/retention/confirm.ts";
-import {
-  append,
-  DAY_MS,
-  maintain,
-  MONTH,
-  noonOf,
-  openTestDatabase,
-  shortRule,
-  storedEvents,
-} from "./fixture.ts";
+import { shortRule } from "../support/retention.ts";
+import { append, DAY_MS, maintain, MONTH, noonOf, openTestDatabase, storedEvents } from "./fixture.ts";
 
 /** Confirms a rule, and returns what the operator was told before. */
 async function confirm(db: Database, own: RetentionRule): Promise<string> {

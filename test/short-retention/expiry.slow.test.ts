@@ -12,6 +12,7 @@ import { listShortParts, MAX_REMOVED_TYPES } from "#postgres/retention/short-par
 import { eventHash } from "#postgres/schema/keys.ts";
 
 import { erase } from "../support/event-store/fixture.ts";
+import { shortRule } from "../support/retention.ts";
 import {
   append,
   DAY_MS,
@@ -20,7 +21,6 @@ import {
   MONTH,
   noonOf,
   openTestDatabase,
-  shortRule,
   storedEvents,
   sumsFromGroups,
 } from "./fixture.ts";

@@ -37,11 +37,6 @@ export async function openTestDatabase(): Promise<Database> {
   return db;
 }
 
-/** A rule that keeps everything forever, except the events of some sources. */
-export function shortRule(days: number, ...sources: string[]): RetentionRule {
-  return { drop: false, short: { days, sources: sources.toSorted() } };
-}
-
 /** Options for {@link maintain}. */
 export interface MaintainOptions {
   readonly graceMs?: number;

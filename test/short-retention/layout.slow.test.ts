@@ -29,6 +29,7 @@ import { createEmptyDatabase, createTestDatabase } from "../support/database.ts"
 import { expire } from "../support/persist.ts";
 import { openDatabase } from "../support/postgres/fixture.ts";
 import { findPgDump, findProgram } from "../support/programs/find.ts";
+import { shortRule } from "../support/retention.ts";
 import {
   append,
   DAY_MS,
@@ -36,7 +37,6 @@ import {
   MONTH,
   noonOf,
   openTestDatabase,
-  shortRule,
   storedEvents,
   sumsFromGroups,
 } from "./fixture.ts";

@@ -24,7 +24,8 @@ import { erase, rewind } from "../support/erasures/fixture.ts";
 import { openDatabase } from "../support/postgres/fixture.ts";
 import { createRandom, type Random } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
-import { DAY_MS, HOUR_MS, maintain, MONTH, shortRule, storedEvents, sumsFromGroups } from "./fixture.ts";
+import { shortRule } from "../support/retention.ts";
+import { DAY_MS, HOUR_MS, maintain, MONTH, storedEvents, sumsFromGroups } from "./fixture.ts";
 import { Model, type ModelEvent } from "./model.ts";
 
 // A real Weir stores, delivers, erases and rolls up. The test runs the retention beside it, with a clock that passes a day

@@ -12,7 +12,8 @@ import { openDatabase } from "../support/postgres/fixture.ts";
 import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
 import { sketch, toMessage } from "../support/server/events.ts";
 import { type Installation, startInstallation } from "../support/server/tenant-installation.ts";
-import { DAY_MS, maintain, MONTH, noonOf, shortRule } from "./fixture.ts";
+import { shortRule } from "../support/retention.ts";
+import { DAY_MS, maintain, MONTH, noonOf } from "./fixture.ts";
 
 // What Weir tells its users after the short retention has removed an old reading, and kept an order of the same day.
 

@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 
-import { type RetentionRule } from "#core/retention/rule.ts";
 import { migrate } from "#event-store/setup.ts";
 import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 
@@ -9,6 +8,7 @@ import { openDatabase } from "../support/postgres/fixture.ts";
 import { queryOnce } from "../support/postgres/query.ts";
 import { isAtLeast, VERSIONS } from "../support/programs/released.ts";
 import { hasHistory } from "../support/repository.ts";
+import { shortRule } from "../support/retention.ts";
 import { startWeir } from "../support/weir.ts";
 import { install } from "./installation.ts";
 import { connect, connectReleased, eventName, idsOf, store } from "./stored/api.ts";
@@ -16,8 +16,6 @@ import { eventually } from "./stored/kind.ts";
 
 const SETTINGS = { WEIR_RETENTION_SHORT: "7d", WEIR_RETENTION_SHORT_SOURCES: "/telemetry" };
 const CURRENT_PART = "select from consumer.short_part where starts <= now() and now() < ends";
-
-const ruleOf = (days: number): RetentionRule => ({ drop: false, short: { days, sources: ["/telemetry"] } });
 
 test.runIf(hasHistory()).each(VERSIONS.filter((version) => isAtLeast(version, "0.14.0")))(
   "after an upgrade from %s, each event keeps its retention, and the confirmed rule still holds",
@@ -34,7 +32,7 @@ test.runIf(hasHistory()).each(VERSIONS.filter((version) => isAtLeast(version, "0
 
     await migrate({ url: databaseUrl, logger: silentLogger });
     await using db = openDatabase(databaseUrl);
-    expect(await readRuleInForce(db, ruleOf(2))).toEqual(ruleOf(7));
+    expect(await readRuleInForce(db, shortRule(2, "/telemetry"))).toEqual(shortRule(7, "/telemetry"));
     await using weir = await startWeir({ databaseUrl, env });
     await weir.startWorker();
     const api = connect(weir.baseUrl, await weir.token());
