@@ -7,10 +7,10 @@ import { queryRow } from "./sessions/connection.ts";
 // and the lock ends with the session. Weir 0.3 and older take none, which is level 0 whatever version they report.
 
 /** The oldest release that may run beside this code. The migrations record the same in migration.minimum_version. */
-export const MINIMUM = { version: "0.13.0", level: 33 } as const;
+export const MINIMUM = { version: "0.14.0", level: 34 } as const;
 
 /** This code's feature level. Processes are compared by it, so each minor release has a higher one. */
-export const FEATURE_LEVEL = 34;
+export const FEATURE_LEVEL = 35;
 
 const LOCK_CLASS = "pg_catalog.hashtext('weir.feature_level')";
 
