@@ -1373,7 +1373,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.AggregateResult.percentiles": "The percentiles as decimals, by names such as \"p95\" and \"p99.9\". Empty if there is no number.",
   "weir.v1.AggregateResult.distinct": "The number of different values among all events. A value that is in several groups counts once. Set if it was\nrequested.",
   "weir.v1.AggregateResult.percentile_error": "0 if all percentiles are exact. Otherwise the bound of their relative error, such as 0.00006. They may be rounded if\nthe groups have more than 1,500,000 different numbers together, or if a number has more digits than a double holds.",
-  "weir.v1.AggregateResult.group_count": "The number of groups, including those that `limit` leaves out. Only a server of Weir 0.13 or older leaves it unset.\nSuch a server ignores `percentile_of`, `percentiles`, `distinct`, `limit` and `order_by`, so a client that has set\none of them must then reject the result.",
+  "weir.v1.AggregateResult.group_count": "The number of groups, including those that `limit` leaves out. It is always set.",
   "weir.v1.AggregateGroup": "The events that have the same values in the fields of `group_by`.",
   "weir.v1.AggregateGroup.key": "A string or null for each entry of `group_by`. Values are grouped as text, so 7 and \"7\" are one group. Null stands\nfor a missing value and for null, and \"{…}\" for any object or array. A period of up to an hour is its start with\nthe zone's offset, like \"2026-11-30T09:00:00+01:00\". A day is like \"2026-11-30\", a week is the day of its Monday,\nand a month is like \"2026-11\".",
   "weir.v1.AggregateGroup.count": "As in AggregateResult.",

@@ -8,10 +8,10 @@ export class StatsError extends Error {
 
   override readonly name = "StatsError";
   /**
-   * INVALID_QUERY if a part of the query cannot be used, TOO_MANY_GROUPS if the result would be too large, TOO_MANY_VALUES if
-   * `distinct` finds too many values, or SERVER_TOO_OLD if the server would ignore a part of the query.
+   * INVALID_QUERY if a part of the query cannot be used, TOO_MANY_GROUPS if the result would be too large, or TOO_MANY_VALUES if
+   * `distinct` finds too many values.
    */
-  readonly reason: "INVALID_QUERY" | "TOO_MANY_GROUPS" | "TOO_MANY_VALUES" | "SERVER_TOO_OLD";
+  readonly reason: "INVALID_QUERY" | "TOO_MANY_GROUPS" | "TOO_MANY_VALUES";
 
   constructor(reason: StatsError["reason"], message: string) {
     super(message);

@@ -33,8 +33,6 @@ type Request = MessageInitShape<typeof AggregateEventsRequestSchema>;
 const LIMIT_REASONS = ["TOO_MANY_GROUPS", "GROUP_KEYS_TOO_LONG", "RESULT_TOO_LARGE"];
 const MAX_ATTEMPTS = 7;
 const FIELDS = [...MEASURES, "percentileOf", "distinct"] as const;
-/** A server of Weir 0.13 ignores these, and can be told by its result, which lacks `group_count`. */
-const NEWER_KEYS = ["percentileOf", "percentiles", "distinct", "limit", "orderBy"] as const;
 
 /** Implements `WeirClient.stats`. */
 export async function requestStats(
@@ -50,7 +48,6 @@ export async function requestStats(
   for (let attempts = 1; ; attempts++) {
     try {
       const result = await aggregate(search, request, query.onProgress, signal);
-      if (result.groupCount === undefined) rejectNewerKeys(query);
       return toStats(result, query, zone, toEvent);
     } catch (error) {
       signal?.throwIfAborted();
@@ -68,7 +65,17 @@ export async function requestStats(
 }
 
 function checkQuery(query: StatsQuery): void {
-  checkKeys(query, ["filter", ...MEASURES, ...NEWER_KEYS, "latest", "by", "timeZone", "onProgress"]);
+  checkKeys(query, [
+    "filter",
+    ...FIELDS,
+    "percentiles",
+    "limit",
+    "orderBy",
+    "latest",
+    "by",
+    "timeZone",
+    "onProgress",
+  ]);
   const { filter = "", by = [], latest = false, percentiles, limit, orderBy = "" } = query;
   if (typeof filter !== "string") throw new TypeError("filter must be a string");
   for (const name of FIELDS)
@@ -84,14 +91,6 @@ function checkQuery(query: StatsQuery): void {
   if (limit !== undefined && !(Number.isInteger(limit) && limit > 0 && limit < 2 ** 31))
     throw new TypeError("limit must be a whole number from 1 to 100,000");
   if (typeof orderBy !== "string") throw new TypeError('orderBy must be a string, such as "count desc"');
-}
-
-function rejectNewerKeys(query: StatsQuery): void {
-  if (!NEWER_KEYS.some((key) => query[key] !== undefined)) return;
-  throw new StatsError(
-    "SERVER_TOO_OLD",
-    "The server is too old for percentiles, distinct counts, a limit or an order. Upgrade every server to Weir 0.14.",
-  );
 }
 
 function timeZoneOf({ by = [], timeZone }: StatsQuery): TimeZone | undefined {
@@ -160,7 +159,7 @@ function toStats(
     ...toTotals(result),
     ...(query.percentileOf !== undefined && { percentileError: result.percentileError }),
     timeZone: zone?.name,
-    groupCount: result.groupCount ?? result.groups.length,
+    groupCount: result.groupCount!,
     groups: result.groups.map((group) => ({
       key: group.key.map(({ kind }) => (kind.case === "stringValue" ? kind.value : null)),
       ...toTotals(group),

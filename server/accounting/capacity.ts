@@ -118,7 +118,7 @@ function describeShortStarts({ short }: RetentionPlan, parts: readonly ShortPart
   return (short?.sources ?? []).flatMap((pattern) => {
     const part = parts.find((each) => each.pattern === pattern && each.before > now);
     if (part === undefined)
-      return `The short retention has not begun for ${pattern}. A worker tries once an hour, but a process of Weir 0.13 or a long transaction such as a backup prevents it.`;
+      return `The short retention has not begun for ${pattern}. A worker tries once an hour, but a long transaction such as a backup prevents it.`;
     return part.from <= now
       ? []
       : `The short retention applies to the events of ${pattern} from ${dateOf(part.from)} on.`;

@@ -1,5 +1,5 @@
 import { Code, ConnectError, createRouterTransport, type MethodImpl } from "@connectrpc/connect";
-import { describe, expect, test } from "vitest";
+import { expect, test } from "vitest";
 
 import { SearchService } from "../../sdk/gen/weir/v1/search_pb.ts";
 import { createWeirClient, type WeirClient } from "../../sdk/index.ts";
@@ -22,26 +22,4 @@ test("the groups of a failed attempt are not part of the result", async () => {
   });
   const { groups, groupCount } = await weir.stats({ limit: 4 });
   expect([attempts, groupCount, groups.map(({ count }) => count)]).toEqual([2, 9, [4, 3, 2, 1]]);
-});
-
-describe("a result without group_count, as from Weir 0.13", () => {
-  const weir = clientOf(async function* () {
-    yield { message: { case: "result", value: groupsOf(2n, 1n) } };
-  });
-
-  test.each([
-    { percentileOf: "data.ms" },
-    { percentiles: [95] },
-    { distinct: "subject" },
-    { limit: 1 },
-    { orderBy: "count" },
-  ])("is rejected if the server has ignored %j", async (query) => {
-    await expect(weir.stats(query)).rejects.toMatchObject({ name: "StatsError", reason: "SERVER_TOO_OLD" });
-  });
-
-  test("serves any other query", async () => {
-    expect(await weir.stats({ by: ["type"], sum: "data.ms", limit: undefined })).toMatchObject({
-      groupCount: 2,
-    });
-  });
 });

@@ -1,5 +1,4 @@
 import { execFileSync } from "node:child_process";
-import pg from "pg";
 import { expect, test } from "vitest";
 
 import { KEEP_FOREVER } from "#core/retention/rule.ts";
@@ -57,29 +56,23 @@ async function patternsById(db: Database): Promise<Record<string, string | null>
   return Object.fromEntries(await storedEvents(db));
 }
 
-async function minimumVersion(db: Database): Promise<string> {
-  return (await db.pool.query("select version from migration.minimum_version")).rows[0].version;
-}
-
 async function countDividedTables(db: Database): Promise<number | null> {
   return (await db.pool.query("select from pg_class where relkind = 'p' and relname like 'event\\_%'"))
     .rowCount;
 }
 
-test("without the setting, the tables and the minimum version stay as they are", async () => {
+test("without the setting, the tables stay as they are", async () => {
   const db = await openTestDatabase();
   await maintain(db, { age: { months: 13, days: 0 }, drop: true }, noonOf(10));
   expect(await countDividedTables(db)).toBe(0);
-  expect(await minimumVersion(db)).toBe("0.13.0");
 });
 
-test("several workers divide the empty month once, which ends rollback and keeps the events from moving", async () => {
+test("several workers divide the empty month once, which keeps the events from moving", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   const move = (): Promise<string> => runStoreCommand(database.url, { env: {} }, "move");
   await Promise.all([maintain(db, RULE, noonOf(10)), maintain(db, RULE, noonOf(10))]);
   expect(await partsOfMonth(db)).toEqual(["/api from 1: 8 9 10 11 12", "/devices/* from 1: 8 9 10 11 12"]);
-  expect(await minimumVersion(db)).toBe("0.14.0");
   await adoptRule(db, RULE, undefined);
   await expect(move()).rejects.toThrow("OpenSearch has no short retention");
 
@@ -116,18 +109,6 @@ test("a pattern with quotes and backslashes matches only its own sources", async
   );
   await maintain(db, rule, noonOf(12));
   expect(await patternsById(db)).toEqual({ long: null });
-});
-
-test("nothing is divided while a process of an older release is connected", async () => {
-  await using database = await createTestDatabase();
-  await using db = openDatabase(database.url);
-  const older = new pg.Client({ connectionString: database.url, application_name: "weir worker" });
-  await older.connect();
-  await maintain(db, RULE, noonOf(10));
-  expect([await countDividedTables(db), await minimumVersion(db)]).toEqual([0, "0.13.0"]);
-  await older.end();
-  await maintain(db, RULE, noonOf(10));
-  expect(await partsOfMonth(db)).toHaveLength(2);
 });
 
 test("a month with events ends early for each new source, and those events keep their retention", async () => {

@@ -18,10 +18,3 @@ export async function describeTooOld(db: Pick<Tx, "query">): Promise<string | un
     throw error;
   }
 }
-
-/** Raises the database's minimum version to the first release with a short retention, which ends rollback to earlier ones. */
-export async function requireShortRetention(tx: Tx): Promise<void> {
-  await tx.query({
-    text: "update migration.minimum_version set version = '0.14.0', feature_level = 34 where feature_level < 34",
-  });
-}

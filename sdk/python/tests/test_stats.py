@@ -74,17 +74,6 @@ def test_it_joins_the_parts_of_a_result_and_drops_those_of_a_failed_attempt(stat
     assert [group.count for group in stats(limit=3).groups] == [3, 2, 1]
 
 
-@pytest.mark.parametrize(
-    "option",
-    [{"percentile_of": "data.a"}, {"percentiles": [1]}, {"distinct": "id"}, {"limit": 1}, {"order_by": "count"}],
-)
-def test_it_fails_if_an_older_server_has_ignored_an_option(stats: Stats, proxy: Proxy, option: dict[str, Any]) -> None:
-    proxy.faults["AggregateEvents"] += [stream('{"result": {"groups": [{"count": 1}]}}')] * 2
-    with pytest.raises(weir.WeirError, match="too old"):
-        stats(**option)
-    assert stats(sum="data.a").group_count == 1
-
-
 def test_it_says_why_a_result_is_incomplete(stats: Stats, proxy: Proxy) -> None:
     reasons = '"mayBeLost": true, "storingBehind": true, "possiblyErased": 2, "keptSince": "2026-11-01T00:00:00Z"'
     proxy.faults["AggregateEvents"] += [stream(f'{{"result": {{{reasons}}}}}')]

@@ -2,7 +2,7 @@ import { type ReadRetention, type ShortRetention } from "#core/retention/rule.ts
 import { type ShortMaintenance, type Task } from "#core/store/maintenance.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
-import { findOlderProcesses, listProcesses } from "#postgres/db/version-gate.ts";
+import { listProcesses } from "#postgres/db/version-gate.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
@@ -38,21 +38,17 @@ export function createShortRetention({
 }: ShortRetentionOptions): StoreShortRetention {
   /** Whether the events are being moved to OpenSearch. */
   const isMoving = async (): Promise<boolean> => (await readMove(db.pool)) !== undefined;
-  /** For each message, the names that it last had. */
-  const warnings = new Map<string, string>();
+  let lastSkipped = "";
 
-  /** Warns about these names, but only if they differ from the last time, because the tasks run every minute. */
-  function warnAbout(message: string, names: readonly string[]): void {
-    const which = listProcesses(names);
-    if (names.length > 0 && warnings.get(message) !== which) log.warn(message, { which });
-    warnings.set(message, which);
-  }
-
-  /** The first short part raises the minimum version, which would stop the processes of an upgrade that is under way. */
-  async function canDivide(): Promise<boolean> {
-    const older = await findOlderProcesses(db.pool);
-    warnAbout("The short retention begins when the processes of older releases have stopped", older);
-    return older.length === 0 && !(await isMoving());
+  /** Warns only if the days differ from the last time, because the tasks run every minute. */
+  function warnAboutSkipped(days: readonly string[]): void {
+    const which = listProcesses(days);
+    if (days.length > 0 && which !== lastSkipped)
+      log.warn(
+        "Some days of the short retention have no table of their own, so they will expire more slowly",
+        { which },
+      );
+    lastSkipped = which;
   }
 
   /** Gives the empty partitions the short parts of the rule, and no others. */
@@ -60,7 +56,7 @@ export function createShortRetention({
     const sources = rule?.sources ?? [];
     const outdated = await listOutdated(db, sources, now);
     const empty = outdated.filter(({ hasEvents }) => !hasEvents);
-    if (empty.length === 0 || !(await canDivide())) return;
+    if (empty.length === 0 || (await isMoving())) return;
     for (const partition of empty) {
       const wasReplaced = await replacePartition(db, partition, rule, now);
       if (wasReplaced)
@@ -73,11 +69,7 @@ export function createShortRetention({
     const now = time.getTime();
     await replaceEmptyPartitions(rule, now);
     if (rule === undefined) return;
-    const skipped = await createDays(db, rule, now);
-    warnAbout(
-      "Some days of the short retention have no table of their own, so they will expire more slowly",
-      skipped,
-    );
+    warnAboutSkipped(await createDays(db, rule, now));
   }
 
   return {
@@ -89,7 +81,7 @@ export function createShortRetention({
       const { short: rule } = await readRetention();
       const [first] = await listOutdated(db, rule?.sources ?? [], time.getTime());
       const isCurrent = first !== undefined && first.from <= time.getTime();
-      return isCurrent && first.lacksPart && first.hasEvents && (await canDivide());
+      return isCurrent && first.lacksPart && first.hasEvents && !(await isMoving());
     },
     measureDays: () => measureShortDays(db),
     listExpired: async (sources, cutoff) =>

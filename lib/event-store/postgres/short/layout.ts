@@ -6,7 +6,6 @@ import { periodOfSize, type TimeSpan } from "#core/store/periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { RollbackError, type Tx } from "#postgres/db/tx.ts";
 import { insertShortPart, recordShortExpiry } from "#postgres/retention/short-parts.ts";
-import { requireShortRetention } from "#postgres/schema/minimum-version.ts";
 
 import { listPartitions, type Partition } from "../partitions/catalog.ts";
 import { changePartitions, lockEvents, waitingLonger } from "../partitions/change.ts";
@@ -110,8 +109,6 @@ async function createParts(
   rule: ShortRetention,
   now: number,
 ): Promise<() => Promise<void>> {
-  // An older release would put the events of different parts into one row group.
-  await requireShortRetention(tx);
   const parts: Pick<AttachedPart, "id" | "pattern">[] = [];
   for (const pattern of rule.sources) {
     const id = await insertShortPart(tx, pattern, partition);

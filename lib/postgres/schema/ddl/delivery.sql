@@ -247,7 +247,6 @@ CREATE TABLE delivery.delivery (
     overdue text COLLATE pg_catalog."C",
     postpone_count integer DEFAULT 0 NOT NULL,
     leased_by text,
-    leased_by_at timestamp with time zone,
     earlier_holders text[]
 )
 WITH (autovacuum_vacuum_scale_factor='0.02', autovacuum_vacuum_threshold='10000');
@@ -267,7 +266,6 @@ COMMENT ON COLUMN delivery.delivery.wait_id IS 'The waiting pull to which storin
 COMMENT ON COLUMN delivery.delivery.overdue IS 'Why the last look for its event''s follow-up found none: NO_FOLLOW_UP or NO_VALUE. It means nothing once the delivery has finished.';
 COMMENT ON COLUMN delivery.delivery.postpone_count IS 'How often a consumer has postponed it. Weir 0.8 and earlier do not count.';
 COMMENT ON COLUMN delivery.delivery.leased_by IS 'Who pulled it: the name of the consumer, its version and its principal, with tabs between them.';
-COMMENT ON COLUMN delivery.delivery.leased_by_at IS 'Unused, but Weir 0.13 names it in its statements.';
 COMMENT ON COLUMN delivery.delivery.earlier_holders IS 'The latest values of leased_by whose leases ended without an attempt. Cleared when a handler succeeds.';
 
 ALTER TABLE delivery.delivery ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (

@@ -883,9 +883,7 @@ export type AggregateResult = Message<"weir.v1.AggregateResult"> & {
   percentileError: number;
 
   /**
-   * The number of groups, including those that `limit` leaves out. Only a server of Weir 0.13 or older leaves it unset.
-   * Such a server ignores `percentile_of`, `percentiles`, `distinct`, `limit` and `order_by`, so a client that has set
-   * one of them must then reject the result.
+   * The number of groups, including those that `limit` leaves out. It is always set.
    *
    * @generated from field: optional int32 group_count = 18;
    */

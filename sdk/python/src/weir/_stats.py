@@ -23,8 +23,6 @@ from .gen.weir.v1.search_pb import (
 MAX_ATTEMPTS = 7
 MAX_INT32 = 2**31 - 1
 TEXT_OPTIONS = ("sum", "avg", "min", "max", "percentile_of", "distinct", "order_by")
-# A server of Weir 0.13 ignores these, and can be told by its result, which lacks group_count.
-NEWER_OPTIONS = ("percentile_of", "percentiles", "distinct", "limit", "order_by")
 
 
 class StatsOptions(TypedDict, total=False):
@@ -119,7 +117,6 @@ class StatsCall:
 
     def __init__(self, filter: str, options: StatsOptions) -> None:
         self.request = to_request(filter, options)
-        self._needs_newer_server = any(options.get(name) is not None for name in NEWER_OPTIONS)
         self._failures = 0
         self._groups: list[StatsGroup] = []
         self._result: AggregateResult | None = None
@@ -135,12 +132,6 @@ class StatsCall:
         """Returns the result of an attempt whose stream has ended. Raises a ConnectError if it has none."""
         if self._result is None:
             raise ConnectError(Code.UNAVAILABLE, "The stream ended unexpectedly.")
-        if self._needs_newer_server and not self._result.has_field("group_count"):
-            raise ConnectError(
-                Code.UNIMPLEMENTED,
-                "The server is too old for percentiles, distinct counts, a limit or an order. "
-                "Upgrade every server to Weir 0.14.",
-            )
         return to_stats(self._result, self._groups)
 
     def fail(self, cause: ConnectError) -> float:
@@ -206,7 +197,7 @@ def to_stats(result: AggregateResult, groups: list[StatsGroup]) -> Stats:
     return Stats(
         **totals_of(result),
         groups=groups,
-        group_count=result.group_count if result.has_field("group_count") else len(groups),
+        group_count=result.group_count,
         time_zone=result.time_zone or None,
         complete=result.complete,
         percentile_error=result.percentile_error,
