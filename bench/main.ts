@@ -1,5 +1,6 @@
 // `npm run bench -- NAME`: runs one benchmark. Benchmarks print ratios and assert nothing, because results on a shared
 // machine vary too much.
+import "#runtime/versions/temporal.mjs";
 
 interface Benchmark {
   readonly name: string;

@@ -1,5 +1,6 @@
 import { inspect } from "node:util";
 
+import "../lib/runtime/versions/temporal.mjs";
 import { type CommandEntry, INTERNAL_ERROR, runProgram, under } from "./command/program.ts";
 import { PLATFORM_COMMANDS } from "./platform/commands.ts";
 

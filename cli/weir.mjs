@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import module from "node:module";
 
-// oxlint-disable-next-line no-restricted-imports -- The package has this file at the same path, outside dist/.
+// The package has this file at the same path, outside dist/.
 import "../lib/runtime/versions/require-node.mjs";
 
 // With a top-level `await`, an old Node.js would report a syntax error before the check of its version.

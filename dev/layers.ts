@@ -36,7 +36,10 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: ["@bufbuild/protobuf/wire", "sha256-uint8array"],
     packagesIn: { testing: [PROTOBUF] },
   },
-  "lib/runtime": { layers: ["#core/**"], packages: [NODE, "@opentelemetry/*", "pino", "pino-pretty", "zod"] },
+  "lib/runtime": {
+    layers: ["#core/**"],
+    packages: [NODE, "@opentelemetry/*", "pino", "pino-pretty", "temporal-polyfill/global", "zod"],
+  },
   "lib/postgres-client": { layers: ["#core/**"], packages: [NODE, "pg"] },
   "lib/postgres": {
     layers: ["#core/**", "#runtime/**", "#postgres-client/**"],
@@ -95,7 +98,13 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   "lib/frontend": { layers: ["#core/**", "#sdk/**", "#gen/**"], packages: [PROTOBUF, "@connectrpc/connect"] },
   // The CLI calls Weir only through the SDK. It connects to PostgreSQL only for outboxes.
   cli: {
-    layers: ["sdk/**", "lib/frontend/**", "lib/json-schema/**", "lib/postgres-client/**"],
+    layers: [
+      "sdk/**",
+      "lib/frontend/**",
+      "lib/json-schema/**",
+      "lib/postgres-client/**",
+      "lib/runtime/versions/*.mjs",
+    ],
     packages: [
       NODE,
       PROTOBUF,

@@ -20,11 +20,19 @@ it.each(["start", "test"])("on Windows, npm %s prints one line that names WSL", 
   expect(status).toBe(1);
 });
 
-it("on a Node.js without Temporal, weir prints one line that says what to install", () => {
-  const args = ["--no-harmony-temporal", "cli/weir.mjs", "--version"];
-  const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: root, encoding: "utf8" });
-  expect(stdout + stderr).toMatch(/^Node\.js .* without Temporal.* Install .*nodejs\.org\.\n$/);
-  expect(status).toBe(2);
+it("on a Node.js without Temporal, weir runs and knows time zones", () => {
+  const args = ["--no-harmony-temporal", "cli/weir.mjs", "send", "--time-zone=Europe/Berlin", "--help"];
+  const { status, stderr } = spawnSync(process.execPath, args, { cwd: root, encoding: "utf8" });
+  expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
+});
+
+it("a process keeps the Temporal that it has, and loads no polyfill", () => {
+  const script = `const own = (globalThis.Temporal ??= {});
+    await import("#runtime/versions/temporal.mjs");
+    const { cache } = module.createRequire(import.meta.url);
+    console.log(Temporal === own, Object.keys(cache));`;
+  const args = ["--input-type=module", "--eval", `import module from "node:module"; ${script}`];
+  expect(spawnSync(process.execPath, args, { cwd: root, encoding: "utf8" }).stdout).toBe("true []\n");
 });
 
 it("allows or denies the install script of every package, whatever its platform", () => {

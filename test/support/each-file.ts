@@ -4,6 +4,7 @@ import { flushCompileCache } from "node:module";
 import * as fc from "fast-check";
 import { afterAll, expect, vi } from "vitest";
 
+import "#runtime/versions/temporal.mjs";
 // A module runs once in a process, unlike this file.
 import "./equal-bytes.ts";
 import { INSTALL_MS } from "./install-limit.ts";

@@ -3,13 +3,9 @@
 
 const OLDEST_NODE = 26;
 
-if (parseInt(process.versions.node) < OLDEST_NODE) refuse("is too old for Weir");
-// Some distributors, such as conda-forge, build Node.js without it.
-if (!("Temporal" in globalThis)) refuse("was built without Temporal, which Weir needs");
-
-function refuse(problem) {
+if (parseInt(process.versions.node) < OLDEST_NODE) {
   process.stderr.write(
-    `Node.js ${process.versions.node} ${problem}. Install Node.js ${OLDEST_NODE} or newer from https://nodejs.org.\n`,
+    `Node.js ${process.versions.node} is too old for Weir. Install Node.js ${OLDEST_NODE} or newer from https://nodejs.org.\n`,
   );
   process.exit(2);
 }

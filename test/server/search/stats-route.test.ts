@@ -1,9 +1,10 @@
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 
 import { blocksOf } from "../../support/markdown.ts";
 import { openPool } from "../../support/postgres/query.ts";
 import { sketch } from "../../support/server/events.ts";
 import { type Installation, startInstallation } from "../../support/server/tenant-installation.ts";
+import { startWeir } from "../../support/weir.ts";
 import { loadReference, type Reference, type Reply } from "../openapi/reference.ts";
 
 const MINUTE_MS = 60_000;
@@ -166,6 +167,17 @@ test("a row's time is the start of its shortest period", async () => {
   expect(await timeOf("by=month&by=week")).toMatchObject([
     { time: `${String(monday)}T00:00:00+09:00`, week: String(monday), month: TODAY.slice(0, 7) },
   ]);
+});
+
+test("a server on a Node.js without Temporal gives the same periods", async () => {
+  vi.stubEnv("WEIR_TEST_NODE_FLAGS", "--no-harmony-temporal");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await using other = await startWeir({ databaseUrl: site.weir.databaseUrl });
+  const query = `by=week&by=hour&tz=Asia/Kathmandu&since=${at(0).slice(0, 10)}`;
+  const response = await fetch(`${other.baseUrl}/v1/stats?${query}`, bearer(await other.token()));
+  const { rows } = (await get(query)).body as { rows: object[] };
+  expect(rows).not.toEqual([]);
+  expect(await response.json()).toMatchObject({ rows });
 });
 
 test.each([
