@@ -4,6 +4,7 @@ import { type Option } from "commander";
 
 import { Signature, type Subscription, WebhookFormat } from "../../sdk/deliveries.ts";
 import { describeLimits } from "../../lib/frontend/deliveries/limits.ts";
+import { whyShortened } from "../../lib/frontend/deliveries/urls.ts";
 import { duration, integer, repeated } from "../command/arguments.ts";
 import { formatDuration } from "../command/duration.ts";
 import { choicesOf, excerpt, type Field, nameOf, valueOf } from "../command/layout.ts";
@@ -365,9 +366,10 @@ function describeSending(
 }
 
 function describeWebhook(value: Extract<Subscription["destination"], { case: "webhook" }>["value"]): Field[] {
-  const extra = value.extraSignature;
+  const { extraSignature: extra, oauth } = value;
+  const tokenUrl = `${oauth?.tokenUrl} ${whyShortened(value, "oauth.token_url")}`.trim();
   return [
-    ["Webhook", value.secretUrl ? `${value.url}  (the rest of the URL is secret)` : value.url],
+    ["Webhook", `${value.url}  ${whyShortened(value, "url")}`.trim()],
     ["Format", nameOf(WebhookFormat, value.format)],
     ["Template", excerpt(value.template)],
     ["Signature", nameOf(Signature, value.signature)],
@@ -380,12 +382,9 @@ function describeWebhook(value: Extract<Subscription["destination"], { case: "we
     ["Headers", Object.keys(value.headers).join(", ")],
     ...Object.entries(value.eventHeaders).map(([name, text]): Field => ["Event header", `${name}: ${text}`]),
     ["User agent", value.userAgent],
-    [
-      "OAuth",
-      value.oauth && `${value.oauth.clientId} at ${value.oauth.tokenUrl} ${value.oauth.scope}`.trim(),
-    ],
-    ["OAuth audience", value.oauth?.audience],
-    ["OAuth resource", value.oauth?.resource],
+    ["OAuth", oauth && `${oauth.clientId} at ${tokenUrl} ${oauth.scope}`.trim()],
+    ["OAuth audience", oauth?.audience],
+    ["OAuth resource", oauth?.resource],
     ["CA", value.tls?.ca && describeCertificate(value.tls.ca)],
     ["Client certificate", value.tls?.clientCertificate && describeCertificate(value.tls.clientCertificate)],
     ...describeSending(value),

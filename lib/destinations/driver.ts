@@ -30,8 +30,12 @@ export interface Driver<Kind extends PushKind = PushKind, Secrets extends object
     outbound: Outbound,
     before?: Plain<Kind, Secrets>,
   ): Plain<Kind, Secrets>;
-  /** The reverse of `read`, with the credentials left empty. */
-  toMessage(destination: DestinationOf<Kind>): DestinationMessage;
+  /**
+   * The reverse of `read`, with the credentials left empty.
+   *
+   * @param shortensUrls leaves only the origin of each URL that could be a credential.
+   */
+  toMessage(destination: DestinationOf<Kind>, shortensUrls: boolean): DestinationMessage;
   /** What an audit entry says of where requests go, besides the origin of its URL. */
   auditDetails?(destination: DestinationOf<Kind>): Readonly<Record<string, string | undefined>>;
   /** The name of an attempt's span, and the attributes that only this kind has. They hold nothing that can be a credential. */

@@ -1,3 +1,5 @@
+import { type Attempt } from "#core/deliveries/delivery.ts";
+
 import { type HttpResult } from "./http-client.ts";
 
 /** Shorter text is as likely to be an ordinary word. */
@@ -37,6 +39,25 @@ export function createRedactor(credentials: readonly string[]): (result: HttpRes
     const hidden = { preview: hide(preview, isCut), headers: { ...headers, location } };
     return { ...result, ...hidden, ...(isLocationCut && { isLocationCut }) };
   };
+}
+
+/** The parts of a URL that its origin does not show. Any of them may be a credential. */
+export function pathAndQuery(url: string): string[] {
+  const { pathname, search } = new URL(url);
+  return [pathname.slice(1).replace(/\/$/, ""), search.slice(1)];
+}
+
+/** Hides a URL's path and query in the responses of recorded attempts, as {@link createRedactor} does before they are recorded. */
+export function hideUrlIn(attempts: readonly Attempt[], url: string): Attempt[] {
+  let pieces: Pieces | undefined;
+  const findPieces = (): Pieces => piecesOf(pathAndQuery(url).filter(({ length }) => length >= MIN_LENGTH));
+  const hide = (text: string | undefined): string | undefined =>
+    text && hideIn(text, false, (pieces ??= findPieces()));
+  return attempts.map((attempt) => ({
+    ...attempt,
+    responsePreview: hide(attempt.responsePreview),
+    location: hide(attempt.location),
+  }));
 }
 
 function piecesOf(credentials: readonly string[]): Pieces {

@@ -5,6 +5,7 @@ import { type Attempt, withoutReceiverText } from "#core/deliveries/delivery.ts"
 import { adviseRetry, type DeliverySituation, describeWait, isScheduled } from "#core/deliveries/wait.ts";
 import { formatEventName } from "#core/event-name.ts";
 import { formatChildName } from "#core/subscriptions/name.ts";
+import { hideUrlIn } from "#destinations/redaction.ts";
 import { webhookId } from "#destinations/webhook-id.ts";
 import {
   type Attempt as AttemptMessage,
@@ -26,6 +27,11 @@ export function visibleTo<T extends Pick<Attempt, "error">>(
   isPull: boolean,
 ): T {
   return hasScope(context, "events.read") ? attempt : withoutReceiverText(attempt, isPull);
+}
+
+/** Returns attempts without their webhook's path and query, which the stored responses of earlier releases can repeat. */
+export function withoutUrl({ webhookUrl }: DeliveryView, attempts: readonly Attempt[]): readonly Attempt[] {
+  return webhookUrl === null ? attempts : hideUrlIn(attempts, webhookUrl);
 }
 
 /** @param attempts oldest first. */

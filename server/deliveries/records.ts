@@ -40,7 +40,7 @@ import { readChildName, readSubscriptionName } from "../subscriptions/names.ts";
 import { workOf } from "../tenants/work.ts";
 import { explain, readQuestion } from "./explain.ts";
 import { readListRequest } from "./list-request.ts";
-import { toDeliveryMessage, visibleTo } from "./mappers.ts";
+import { toDeliveryMessage, visibleTo, withoutUrl } from "./mappers.ts";
 import { readRetryRequest, readSummaryRequest } from "./selection.ts";
 
 type Methods =
@@ -93,7 +93,7 @@ export function createRecordMethods(
     const expired = views.filter((_, index) => labels[index] === undefined);
     const kept = await fetchKeptEvents(database.pool, expired, { withPayloads: false });
     return views.map((view, index) => {
-      const own = attempts.get(view.id) ?? [];
+      const own = withoutUrl(view, attempts.get(view.id) ?? []);
       const label = labels[index] ?? kept[expired.indexOf(view)]?.event;
       const type = hasTypes ? view.eventType! : label?.type;
       return toDeliveryMessage(

@@ -6,7 +6,7 @@ import { type Station_UnsuccessfulDeliverySchema } from "#gen/weir/v1/search_pb.
 import { type DeliveryFacts } from "#postgres/journey/deliveries.ts";
 import { type UnsuccessfulDelivery } from "#postgres/journey/unsuccessful.ts";
 import { truncateText } from "#postgres/db/encoding/text.ts";
-import { toDeliveryMessage } from "../deliveries/mappers.ts";
+import { toDeliveryMessage, withoutUrl } from "../deliveries/mappers.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { type Station } from "./stations.ts";
 
@@ -47,7 +47,7 @@ export function toShortDelivery(
     error: shown(attempt.error),
     ...(!showsText && { consumer: undefined, consumerVersion: undefined, principal: undefined }),
   });
-  return toDeliveryMessage(delivery, delivery.attempts.map(shorten));
+  return toDeliveryMessage(delivery, withoutUrl(delivery, delivery.attempts).map(shorten));
 }
 
 /** What is left of a delivery that retention has removed. */

@@ -18,7 +18,7 @@ import {
 } from "#gen/weir/v1/subscription_pb.ts";
 import { type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
-import { tenantIdOf } from "../auth/auth.ts";
+import { hasScope, tenantIdOf } from "../auth/auth.ts";
 import { visibleTo } from "../deliveries/mappers.ts";
 import { toExpectationFields } from "../expectations/message.ts";
 import { fromMicros, fromMillis, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
@@ -33,8 +33,17 @@ const SEVERITIES = {
   problem: ConditionSeverity.PROBLEM,
 };
 
+/** Whether the caller may see and search more of a webhook's URLs than their origins. Any URL can be a credential. */
+export function seesWholeUrls(context: HandlerContext): boolean {
+  return hasScope(context, "subscriptions.write");
+}
+
 /** The fields of a subscription that a user writes. Credentials are left empty. */
-export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription {
+export function toSpecMessage(
+  id: string,
+  spec: SubscriptionSpec,
+  { shortensUrls = false }: { readonly shortensUrls?: boolean } = {},
+): Subscription {
   const {
     description,
     filter,
@@ -58,7 +67,7 @@ export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription 
     failureEvents,
     retry: toRetryMessage(retry),
     destination: isPush(destination)
-      ? driverOf(destination.kind).toMessage(destination)
+      ? driverOf(destination.kind).toMessage(destination, shortensUrls)
       : { case: "pull", value: toPullMessage(destination) },
   });
 }
@@ -72,7 +81,8 @@ export function etagOf({ key, tenant, createdAt, revision }: SubscriptionRow): s
 export function toSubscriptionMessage(view: SubscriptionView, context: HandlerContext): Subscription {
   const { subscription, condition: code } = view;
   const { severity, title } = CONDITIONS[code];
-  const { $typeName: _, ...spec } = toSpecMessage(subscription.id, subscription);
+  const shortensUrls = !seesWholeUrls(context);
+  const { $typeName: _, ...spec } = toSpecMessage(subscription.id, subscription, { shortensUrls });
   return create(SubscriptionSchema, {
     ...spec,
     state: SubscriptionState[subscription.state],

@@ -18,7 +18,7 @@ import { createRequestFields } from "../rpc/fields/fields.ts";
 import { idTokens, readPage } from "../rpc/fields/pages.ts";
 import { fromMillis, toDuration } from "../rpc/mappers.ts";
 import { found } from "./errors.ts";
-import { toSubscriptionMessage } from "./mappers.ts";
+import { seesWholeUrls, toSubscriptionMessage } from "./mappers.ts";
 import { readOwner, readSubscriptionName } from "./names.ts";
 
 const DAY_MS = 86_400_000;
@@ -82,7 +82,14 @@ function readList(request: ListSubscriptionsRequest, context: HandlerContext) {
     parseSubscriptionName(formatSubscriptionName(id)).ok &&
     (set.owner === EVERY_TENANT || set.owner === ownerOf(id));
   return {
-    query: { ...set, text, state, isFailing: failing, includesExpectations: request.includeExpectations },
+    query: {
+      ...set,
+      text,
+      searchesWholeUrls: seesWholeUrls(context),
+      state,
+      isFailing: failing,
+      includesExpectations: request.includeExpectations,
+    },
     ...readPage(request, idTokens(isListed), fields),
   };
 }

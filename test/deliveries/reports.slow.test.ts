@@ -1,9 +1,11 @@
+import { randomUUID } from "node:crypto";
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type ListSubscriptionsRequestSchema, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 
+import { queryOnce } from "../support/postgres/query.ts";
 import { createClients, rejectionOf } from "../support/server/clients.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
@@ -77,6 +79,92 @@ describe("what a receiver wrote", () => {
     for (const response of responses)
       expect(textOf(response)).toMatch(/^(?!.*echo-).*The client reported an error/);
     expect(textOf(responses[2])).toContain("Reading its text needs the scope events.read.");
+  });
+});
+
+describe("a webhook's URL", () => {
+  const clientsWith = async (scope: string) =>
+    createClients(fixture.weir.baseUrl, await fixture.weir.token({ scope }));
+  const READ_ONLY = "subscriptions.read events.read admin.read";
+
+  it("is shown and searched beyond its origin only with subscriptions.write, and cannot be stored shortened", async () => {
+    const uuid = randomUUID();
+    const origin = "http://127.0.0.1:1";
+    const oauth = { tokenUrl: `${origin}/token/${uuid}`, clientId: "weir", clientSecret: "hunter2" };
+    const { name } = await fixture.webhook({ url: `${origin}/ping/${uuid}`, oauth });
+    const reader = (await clientsWith(READ_ONLY)).subscriptions;
+    const writer = (await clientsWith("subscriptions.write events.read")).subscriptions;
+    const namesFor = async (client: typeof reader, query: string) =>
+      (await client.listSubscriptions({ query })).subscriptions.map((each) => each.name);
+
+    const shortened = (await reader.getSubscription({ name })).subscription!;
+    expect(shortened.destination.value).toMatchObject({
+      url: origin,
+      secretUrl: true,
+      oauth: { tokenUrl: origin },
+      shortenedFields: ["url", "oauth.token_url"],
+    });
+    expect(textOf(await reader.listSubscriptions({}))).not.toContain(uuid);
+    expect(await namesFor(reader, uuid)).toEqual([]);
+    expect(await namesFor(reader, `${origin}/p`)).toEqual([]);
+    expect(await namesFor(reader, origin)).toContain(name);
+    expect(await namesFor(writer, uuid)).toEqual([name]);
+
+    const { violations } = await rejectionOf(writer.updateSubscription({ subscription: shortened }));
+    expect(violations.map(({ field }) => field)).toEqual([
+      "subscription.webhook.url",
+      "subscription.webhook.oauth.token_url",
+    ]);
+    const whole = (await writer.getSubscription({ name })).subscription!.destination.value;
+    expect(whole).toMatchObject({ url: `${origin}/ping/${uuid}`, shortenedFields: [] });
+    expect(whole).not.toHaveProperty("secretUrl");
+
+    await writer.updateSubscription({
+      subscription: { name, destination: { case: "webhook", value: { url: `${origin}/` } } },
+    });
+    expect((await reader.getSubscription({ name })).subscription!.destination.value).toMatchObject({
+      url: `${origin}/`,
+      shortenedFields: ["oauth.token_url"],
+    });
+  });
+
+  it("is hidden in a response that repeats it, even after a change of URL or if it was recorded whole", async () => {
+    const uuid = randomUUID();
+    await using receiver = await startReceiver(
+      ({ path }, response) => void response.writeHead(308, { location: `${path}/` }).end(`Moved: ${path}`),
+    );
+    const url = `${receiver.url}/${uuid}`;
+    const hook = await fixture.webhook({ url }, { retry: { delays: [millis(HOUR_MS)] } });
+    await hook.publish("a");
+    const { name, event } = await hook.until("a", "RETRYING");
+    const { deliveries, search } = await clientsWith(READ_ONLY);
+    const moveTo = (to: string) =>
+      fixture.clients.subscriptions.updateSubscription({
+        subscription: { name: hook.name, destination: { case: "webhook", value: { url: to } } },
+      });
+    async function expectHidden(): Promise<void> {
+      const responses = [
+        await deliveries.getDelivery({ name }),
+        await deliveries.listDeliveries({ parent: hook.name }),
+        await search.getEventJourney({ name: event }),
+      ];
+      for (const response of responses) {
+        expect(textOf(response)).toContain("Moved: /…");
+        expect(textOf(response)).not.toContain(uuid);
+      }
+    }
+
+    await fixture.clients.subscriptions.pauseSubscription({ name: hook.name });
+    await moveTo(receiver.url);
+    await expectHidden();
+
+    await moveTo(url);
+    await queryOnce(
+      fixture.weir.databaseUrl,
+      `update delivery.attempt set response_preview = 'Moved: /hook/${uuid}', location = '${url}/'
+       where delivery = ${name.split("/").at(-1)}`,
+    );
+    await expectHidden();
   });
 });
 

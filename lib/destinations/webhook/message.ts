@@ -32,10 +32,12 @@ const SIGNATURES: Readonly<Partial<Record<number, WebhookDestination["signature"
 };
 
 /** Implements `Driver.toMessage`. */
-export function toWebhookMessage(webhook: WebhookDestination): DestinationMessage {
+export function toWebhookMessage(webhook: WebhookDestination, shortensUrls: boolean): DestinationMessage {
   const { url, handshake, oauth, tls, extraSignature } = webhook;
+  const isUrlShortened = shortensUrls && hasMoreThanOrigin(url);
+  const isTokenUrlShortened = shortensUrls && oauth !== undefined && hasMoreThanOrigin(oauth.tokenUrl);
   const value = {
-    url,
+    url: isUrlShortened ? originOf(url) : url,
     headers: Object.fromEntries(webhook.headerNames.map((name) => [name, ""])),
     format: (WEBHOOK_FORMATS.indexOf(webhook.format) + 1) as WebhookFormat,
     signature: webhook.signature === "hmac" ? Signature.HMAC : Signature.ED25519,
@@ -44,8 +46,14 @@ export function toWebhookMessage(webhook: WebhookDestination): DestinationMessag
     handshake,
     template: webhook.template ?? "",
     // False would be a choice if it came back in an update, and would reveal the token of a new URL.
-    secretUrl: webhook.secretUrlId === undefined ? undefined : true,
-    oauth: oauth && { ...oauth, audience: oauth.audience ?? "", resource: oauth.resource ?? "" },
+    // A client that knows only this field must not take a shortened URL for the whole either.
+    secretUrl: webhook.secretUrlId !== undefined || isUrlShortened ? true : undefined,
+    oauth: oauth && {
+      ...oauth,
+      tokenUrl: isTokenUrlShortened ? originOf(oauth.tokenUrl) : oauth.tokenUrl,
+      audience: oauth.audience ?? "",
+      resource: oauth.resource ?? "",
+    },
     tls: tls && { ca: tls.ca ?? "", clientCertificate: tls.clientCertificate ?? "" },
     extraSignature: extraSignature && {
       ...extraSignature,
@@ -55,8 +63,23 @@ export function toWebhookMessage(webhook: WebhookDestination): DestinationMessag
     userAgent: webhook.userAgent ?? "",
     defaultedFields: [...(webhook.defaultedFields ?? [])],
     missingCredentials: [...(webhook.missingCredentials ?? [])],
+    shortenedFields: [
+      ...(isUrlShortened ? ["url"] : []),
+      ...(isTokenUrlShortened ? ["oauth.token_url"] : []),
+    ],
   };
   return { case: "webhook", value };
+}
+
+function hasMoreThanOrigin(url: string): boolean {
+  return url.replace(/\/$/, "") !== originOf(url);
+}
+
+/** Catches an update that was made from a response with shortened URLs. */
+function checkNotShortened(given: string | undefined, stored: string | undefined): string | undefined {
+  return stored !== undefined && hasMoreThanOrigin(stored) && given === originOf(stored)
+    ? 'This is only the origin of the stored URL, as a token without the scope subscriptions.write reads it. Give the whole URL, or end it with "/" to send to the root.'
+    : undefined;
 }
 
 /** Implements `Driver.read`. An update keeps the signing keys, and a new webhook has none yet. */
@@ -69,7 +92,9 @@ export function readWebhook(
   const { check } = fields;
   const { url, secretUrlId } = readUrl(message, before, check);
   check("url", policy.checkUrl(url));
+  check("url", checkNotShortened(url, before?.destination.url));
   const oauth = readOAuth(message, policy, check);
+  check("oauth.token_url", checkNotShortened(oauth?.tokenUrl, before?.destination.oauth?.tokenUrl));
   const tls = readTls(message, check);
   if (tls !== undefined && ![url, oauth?.tokenUrl].some((each) => /^https:/i.test(each ?? "")))
     check("tls", "Certificates need an https URL. Change the URL, or remove them.");

@@ -3,7 +3,7 @@ import { createSecureContext, type SecureContext } from "node:tls";
 import { originOf } from "../address-policy.ts";
 import { type Outbound } from "../driver.ts";
 import { type Exchange, type HttpClient, type HttpRequest, USER_AGENT } from "../http-client.ts";
-import { createRedactor } from "../redaction.ts";
+import { createRedactor, pathAndQuery } from "../redaction.ts";
 import { completeDiscordUrl } from "./discord.ts";
 import { withOAuth } from "./oauth.ts";
 import { type PlainWebhook } from "./secrets.ts";
@@ -49,7 +49,7 @@ function createRequester(client: HttpClient, webhook: PlainWebhook): Requester {
           userAgent,
           secureContext: originOf(oauth.tokenUrl) === originOf(url) ? secureContext : alsoTrusting(tls?.ca),
         });
-  const redact = createRedactor([...Object.values(custom), ...(secrets.url ? pathAndQuery(url) : [])]);
+  const redact = createRedactor([...Object.values(custom), ...pathAndQuery(url)]);
   const target = completeDiscordUrl(url);
 
   return ({ method, headers, body, query }) => {
@@ -73,10 +73,4 @@ function alsoTrusting(ca: string | undefined): SecureContext | undefined {
   const secureContext = createSecureContext();
   (secureContext.context as { addCACert(pem: string): void }).addCACert(ca);
   return secureContext;
-}
-
-/** The parts of a URL that its origin does not show. */
-function pathAndQuery(url: string): string[] {
-  const { pathname, search } = new URL(url);
-  return [pathname.slice(1).replace(/\/$/, ""), search.slice(1)];
 }

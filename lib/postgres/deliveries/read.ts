@@ -43,6 +43,8 @@ export type DeliveryView = typeof deliveries.$inferSelect &
     readonly subscriptionId: string;
     readonly subscriptionUid: string;
     readonly isPull: boolean;
+    /** Null for other destinations. It may be a credential, so it is only for finding in responses. */
+    readonly webhookUrl: string | null;
     readonly expectsFollowUp: boolean;
     /** Null unless it is scheduled. */
     readonly scheduledUntil: bigint | null;
@@ -301,6 +303,9 @@ export const VIEW_FIELDS = {
     subscriptionId: subscriptions.id,
     subscriptionUid: subscriptions.uid,
     isPull: sql<boolean>`${subscriptions.destination} ->> 'kind' = 'pull'`,
+    webhookUrl: sql<
+      string | null
+    >`case when ${subscriptions.destination} ->> 'kind' = 'webhook' then ${subscriptions.destination} ->> 'url' end`,
     expectsFollowUp: sql<boolean>`${sql.raw(EXPECTS_FOLLOW_UPS)}`,
   },
   circumstances: {
@@ -317,7 +322,10 @@ export const VIEW_FIELDS = {
 
 interface ViewRow extends Pick<DeliveryView, "scheduledUntil"> {
   readonly delivery: typeof deliveries.$inferSelect;
-  readonly names: Pick<DeliveryView, "subscriptionId" | "subscriptionUid" | "isPull" | "expectsFollowUp">;
+  readonly names: Pick<
+    DeliveryView,
+    "subscriptionId" | "subscriptionUid" | "isPull" | "webhookUrl" | "expectsFollowUp"
+  >;
   readonly circumstances: Omit<Circumstances, "reachedLimit">;
   readonly deletedAt: bigint | null;
 }

@@ -81,6 +81,8 @@ const CATCH_UP = `(
 /** Which subscriptions to list. See ListSubscriptionsRequest. */
 export interface SubscriptionQuery extends SubscriptionSet {
   readonly text: string;
+  /** Whether `text` is also looked for after the origin of a webhook's URL. Default: no. */
+  readonly searchesWholeUrls?: boolean;
   readonly state: SubscriptionState | undefined;
   readonly isFailing: boolean;
   readonly includesExpectations?: boolean;
@@ -266,6 +268,7 @@ export async function readTenantHealth(
 
 function matching({
   text,
+  searchesWholeUrls,
   state,
   isFailing,
   includesExpectations,
@@ -274,6 +277,10 @@ function matching({
   const pattern = `%${text.replaceAll(/[\\%_]/g, "\\$&")}%`;
   const { description, destination } = subscriptions;
   const id = set.owner === EVERY_TENANT ? subscriptions.id : sql`split_part(${subscriptions.id}, '/', -1)`;
+  const wholeUrl = sql`${destination} ->> 'url'`;
+  const url = searchesWholeUrls
+    ? wholeUrl
+    : sql`case when ${destination} ->> 'kind' = 'sqs' then ${wholeUrl} else substring(${wholeUrl} from '^[^/]*//[^/?#]*') end`;
   return and(
     isIn(set),
     isNull(subscriptions.deletedAt),
@@ -282,7 +289,7 @@ function matching({
     isFailing ? needsAttention(isIn(set), set.restriction) : undefined,
     text === ""
       ? undefined
-      : sql`(${id} ilike ${pattern} or ${description} ilike ${pattern} or ${destination} ->> 'url' ilike ${pattern})`,
+      : sql`(${id} ilike ${pattern} or ${description} ilike ${pattern} or ${url} ilike ${pattern})`,
   );
 }
 

@@ -1,7 +1,7 @@
 import { type ComponentProps } from "react";
 
 import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
-import { urlHasToken } from "#frontend/deliveries/urls.ts";
+import { urlHasToken, whyShortened } from "#frontend/deliveries/urls.ts";
 import { chatTemplate } from "#frontend/deliveries/chat-templates.ts";
 import { labelOf } from "../../admin/values.tsx";
 import { Button, CopyButton } from "../../ui/button.tsx";
@@ -77,7 +77,7 @@ function details(webhook: Webhook) {
     [
       "Endpoint",
       <>
-        <code>{url}</code> {webhook.secretUrl && <span className="muted">(the rest is secret)</span>}
+        <code>{url}</code> <span className="muted">{whyShortened(webhook, "url")}</span>
       </>,
     ],
     ["Format", format === WebhookFormat.JSON ? "JSON" : labelOf(WebhookFormat, format)],
@@ -94,7 +94,15 @@ function details(webhook: Webhook) {
     ...senderDetails(webhook),
     ["Headers", Object.keys(headers).join(", ")],
     ["OAuth client", oauth && <code>{oauth.clientId}</code>],
-    ["Token URL", oauth && <code>{oauth.tokenUrl}</code>],
+    [
+      "Token URL",
+      oauth && (
+        <>
+          <code>{oauth.tokenUrl}</code>{" "}
+          <span className="muted">{whyShortened(webhook, "oauth.token_url")}</span>
+        </>
+      ),
+    ],
     ["OAuth scopes", oauth?.scope],
     ["OAuth audience", oauth?.audience],
     ["OAuth resource", oauth?.resource],
