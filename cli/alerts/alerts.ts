@@ -2,6 +2,7 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Option } from "commander";
 
 import { AttemptOutcome, WebhookFormat } from "../../sdk/deliveries.ts";
+import { ALERT_FILTER, isWatchedReceiver } from "../../lib/frontend/deliveries/alerts.ts";
 import { type Chat, chatTemplate } from "../../lib/frontend/deliveries/chat-templates.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { EXIT_CODES } from "../command/subcommand.ts";
@@ -18,11 +19,7 @@ import { listSubscriptions } from "../subscriptions/list.ts";
 
 type Format = Chat | "json";
 
-/** Anyone who may publish can use these types, but only Weir has this principal. */
-const FILTER = 'type = "weir.problem.*" AND principal = "weir:system"';
 const MESSAGE = "${type:cut=50}: ${subject:cut=200}\n\n${data.title:cut=200}\n\n${data.detail:cut=1500}";
-/** The ids of the subscriptions that /statusz covers. */
-const WATCHED_ID = /^alerts(-|$)/;
 
 /** Slack allows one message a second. */
 const PACE = { maxPerSecond: 1, maxInFlight: 1 };
@@ -114,7 +111,7 @@ async function add(
       subscriptionId: id,
       subscription: {
         description: "Alerts about Weir itself",
-        filter: FILTER,
+        filter: ALERT_FILTER,
         // A retried "opened" must not arrive after its "resolved".
         ordered: true,
         retry: RETRY,
@@ -136,7 +133,7 @@ async function add(
       ? "\nThe test message has arrived. To see the problems that are open already, run: weir status\nWeir cannot report that it has stopped, so also point an uptime monitor at /statusz.\n"
       : `\n${describeAttempts([attempt!])}\nThe test failed. When the receiver is ready, run: weir subscriptions test ${id}\nTo use another URL or --format, first run: weir subscriptions delete ${id}\n`,
   );
-  if (!WATCHED_ID.test(id))
+  if (!isWatchedReceiver(name))
     process.stderr.write(
       '/statusz will not notice if this receiver fails. For that, use an id that begins with "alerts-".\n',
     );
@@ -165,6 +162,6 @@ async function update({ client, print }: Context, id: string | undefined): Promi
 async function findAlertSubscriptions(client: Context["client"]): Promise<string[]> {
   const { items } = await listSubscriptions(client, { parent: "" });
   return items.flatMap(({ name, filter, destination }) =>
-    filter === FILTER && destination.case === "webhook" ? name : [],
+    filter === ALERT_FILTER && destination.case === "webhook" ? name : [],
   );
 }

@@ -373,6 +373,61 @@ test("--prune stays within the file's owners, skips weir listen's, and says what
   );
 });
 
+test("--prune keeps the receivers of alerts, which a file can still change and a command can delete", async () => {
+  await using receiver = await startReceiver();
+  const env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: token };
+  for (const id of ["alerts", "pager"]) await runWithEnv(env, ["alerts", "add", receiver.url, "--id", id]);
+  await weir("update alerts --filter type=weir.problem.opened");
+  await weir("create alertsish --pull");
+  const ownIds = async () =>
+    (await client.subscriptions.listSubscriptions({})).subscriptions.map(({ name }) => name.split("/")[1]);
+
+  const kept = /^Keeping subscriptions\/alerts, .*alerts.*\nKeeping subscriptions\/pager, /m;
+  expect((await apply("subscriptions: {}", {}, "--prune --dry-run --json")).stderr).toMatch(kept);
+  expect((await apply("subscriptions: {}", {}, "--prune --yes")).stderr).toMatch(kept);
+  expect(await ownIds()).toEqual(["alerts", "pager"]);
+
+  const declared = (await weir("export")).stdout.replace("Alerts about Weir itself", "Mine");
+  expect((await apply(declared, {}, "--prune --yes")).stdout).toBe("Changed subscriptions/alerts\n");
+  for (const id of ["alerts", "pager"]) await weir(`delete ${id} --yes`);
+  expect(await ownIds()).toEqual([]);
+
+  await apply(fileOf("alerting", "alerts: {pull: {}}"));
+  await apply(fileOf("alerting"), {}, "--prune --yes");
+  expect(await idsOf("alerting")).toEqual([]);
+});
+
+test("a token that may only read exports variables for URLs, and no apply stores a shortened one", async () => {
+  const origin = "http://127.0.0.1:1";
+  const oauth = `{token_url: '${origin}/token', client_id: weir, client_secret: {env: CLIENT}}`;
+  const original = fileOf("reader", `hook: {webhook: {url: '${origin}/ping/5f0c', oauth: ${oauth}}}`);
+  await apply(original, { CLIENT: "s3cret" });
+  const asReader = { WEIR_TOKEN: await fixture.weir.token({ scope: "subscriptions.read events.read" }) };
+  expect((await weir("get hook --tenant reader", asReader)).stdout).toMatch(
+    /Webhook +http:\/\/127\.0\.0\.1:1 +\(.*subscriptions\.write\)/,
+  );
+
+  const { code, stderr } = await apply(original, asReader, "--dry-run");
+  expect(code).toBe(2);
+  expect(stderr).toMatch(/webhook\.url: .*could not be compared.*subscriptions\.write/);
+  expect(stderr).toMatch(/webhook\.oauth\.token_url: .*could not be compared/);
+
+  expect((await weir("export FILE", asReader)).stderr).toMatch(/2 URLs.*subscriptions\.write/);
+  const exported = readFileSync(FILE, "utf8");
+  expect(exported).not.toContain(origin);
+  expect(await apply(exported, {}, "--dry-run")).toMatchObject({
+    ...NOTHING,
+    stderr: expect.stringMatching(/webhook\.url: .*SUBSCRIPTION_READER_HOOK_URL.*not compared/),
+  });
+  expect(await apply(exported, { SUBSCRIPTION_READER_HOOK_URL: `${origin}/ping/5f0c` })).toMatchObject(
+    NOTHING,
+  );
+  expect(await apply(exported.replace("reader:", "elsewhere:"))).toMatchObject({
+    code: 2,
+    stderr: expect.stringMatching(/webhook\.url: .*Its value is needed/),
+  });
+});
+
 test("--prune keeps the endpoints that a tenant made, unless that tenant runs it", async () => {
   const { tenants } = createWeirClient({ baseUrl: fixture.weir.baseUrl, token });
   const asTenant = { WEIR_TOKEN: (await tenants.createTenantToken({ parent: "tenants/own" })).secret };

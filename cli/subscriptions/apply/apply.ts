@@ -7,7 +7,7 @@ import { type PlanOptions, runPlan } from "../../command/subcommand.ts";
 import { type Context } from "../../deliveries/subcommand.ts";
 import { describeKeptBacklog, describeWarnings, unfinishedOf } from "../format.ts";
 import { create, remove, update } from "./calls.ts";
-import { concealed, describePlan } from "./describe.ts";
+import { concealed, describePlan, describeSpared } from "./describe.ts";
 import { hasSigningSecret, includesPath } from "./fields.ts";
 import { type Change, type Plan } from "./plan.ts";
 
@@ -30,6 +30,9 @@ const REJECTIONS = [
 export function applyPlan(context: Context<PlanOptions>, plan: Plan, word: string): Promise<number> {
   const { changes } = plan;
   const shown = { json: toJson(changes), text: describePlan(plan), isEmpty: changes.length === 0 };
+  const { json, dryRun } = context.options;
+  // JSON then takes the place of the plan's text.
+  if (json && (dryRun || shown.isEmpty)) process.stderr.write(toText(plan.spared.map(describeSpared)));
   return runPlan(context, shown, word, async () => {
     let made = 0;
     try {

@@ -44,7 +44,7 @@ export function defineFileCommands(command: WeirCommand): void {
         .argument("[file]", "the YAML file", "subscriptions.yaml")
         .option(
           "--prune",
-          "delete the other subscriptions of the owners that the file names, and cancel their deliveries. Endpoints that a tenant made stay",
+          "delete the other subscriptions of the owners that the file names, and cancel their deliveries. Receivers of alerts and endpoints that a tenant made stay",
         )
         .option(
           "--update-secrets",
@@ -86,7 +86,7 @@ async function applyFile(context: Context<ApplyOptions>, path: string): Promise<
       .filter((at) => !includesPath([SIGNING_SECRET], at))
       .map((at): Remark => [
         [...pathOfOwner(entry.parent), entry.id, ...at],
-        `${describeUnset(entry, at)}, so the stored value stays.`,
+        `${describeUnset(entry, at)}, so the stored value stays and is not compared.`,
       ]),
   );
   process.stderr.write(toText(locate(warnings).map((warning) => `Warning: ${path}: ${warning}`)));

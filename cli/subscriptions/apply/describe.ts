@@ -6,21 +6,23 @@ import { formatTimestamp } from "../../command/time.ts";
 import { plural } from "../../output/progress.ts";
 import { unfinishedOf } from "../format.ts";
 import { hasToken, includesPath, isUrl, type Path, type Setting, settingsOf, withValues } from "./fields.ts";
-import { type Change, type Plan } from "./plan.ts";
+import { type Change, type Plan, type Spared } from "./plan.ts";
 
 /** A plan for people. It has no secret and no hidden value. */
 export function describePlan({ changes, others, spared }: Plan): string {
   return toText([
     ...changes.flatMap(describeChange),
     ...(changes.length === 0 ? ["Nothing to change."] : []),
-    ...spared.map(
-      (name) =>
-        `Keeping ${name}, which the tenant may have made. To delete it, use weir subscriptions delete.`,
-    ),
+    ...spared.map(describeSpared),
     ...(others > 0
       ? [`Keeping ${plural(others, "other subscription")}. --prune deletes what is not listed.`]
       : []),
   ]);
+}
+
+/** The line of a plan for a subscription that pruning leaves. */
+export function describeSpared({ name, reason }: Spared): string {
+  return `Keeping ${name}, ${reason}. To delete it, use weir subscriptions delete.`;
 }
 
 /** Returns a subscription from Weir without the values that must not be printed. */

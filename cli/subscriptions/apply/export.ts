@@ -19,10 +19,12 @@ import {
   formatPath,
   hasSigningSecret,
   hasToken,
+  includesPath,
   type Path,
   SECRET_URL,
   setAt,
   settingsOf,
+  shortenedPathsOf,
   SIGNING_SECRET,
   START_TIME,
   WEBHOOK_URL,
@@ -73,6 +75,11 @@ export async function exportSubscriptions(
   );
   if (options.prune) for (const { parent, id } of others) delete branchOf(members, pathOfOwner(parent))[id];
 
+  const shortenedCount = stored.flatMap(shortenedPathsOf).length;
+  if (shortenedCount > 0)
+    process.stderr.write(
+      `Variables stand for ${plural(shortenedCount, "URL")}, because reading a whole URL needs the scope subscriptions.write.\n`,
+    );
   const shown = stored.map((each) => concealed(each));
   if (path === undefined) return print(shown, formatYaml(members));
   const text = file
@@ -104,9 +111,11 @@ function toMembers(
       `This version of weir does not know the destination of ${subscription.name}. Upgrade it.`,
     );
   const members: JsonObject = {};
+  const shortened = shortenedPathsOf(subscription);
   for (const [key, setting] of settingsOf(subscription)) {
     const { path, value, isSecret } = setting;
-    const env = entry?.variables.get(key) ?? (isSecret || hasToken(setting) ? nameVariable(path) : undefined);
+    const needsVariable = isSecret || hasToken(setting) || includesPath(shortened, path);
+    const env = entry?.variables.get(key) ?? (needsVariable ? nameVariable(path) : undefined);
     setAt(members, path, env === undefined ? value : { env });
     if (env !== undefined && key === formatPath(WEBHOOK_URL)) setAt(members, SECRET_URL, isSecret);
   }

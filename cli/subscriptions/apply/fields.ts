@@ -94,7 +94,10 @@ export function maskFor(wanted: Subscription): string[] {
 /** The settings that are set, by formatted path. They include the secrets that a response leaves empty. */
 export function settingsOf(subscription: Subscription): Map<string, Setting> {
   const { destination } = subscription;
-  const hasSecretUrl = destination.case === "webhook" && destination.value.secretUrl === true;
+  // A response also sets secret_url for a URL that it has shortened, although that is not the subscription's setting.
+  const isUrlShortened = includesPath(shortenedPathsOf(subscription), WEBHOOK_URL);
+  const hasSecretUrl =
+    destination.case === "webhook" && destination.value.secretUrl === true && !isUrlShortened;
   const settings = new Map<string, Setting>();
 
   function add(path: Path, field: DescField, json: JsonValue): void {
@@ -116,7 +119,14 @@ export function settingsOf(subscription: Subscription): Map<string, Setting> {
   }
 
   addAll(SubscriptionSchema, toProtoJson(subscription), []);
+  if (isUrlShortened) settings.delete(formatPath(SECRET_URL));
   return settings;
+}
+
+/** The URLs of which Weir has returned only the origin, because the token may not change subscriptions. */
+export function shortenedPathsOf({ destination }: Subscription): Path[] {
+  if (destination.case !== "webhook") return [];
+  return destination.value.shortenedFields.map((field) => ["webhook", ...field.split(".")]);
 }
 
 /** Returns a copy of a subscription with other values for some of its text settings. */

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { isFieldSet } from "@bufbuild/protobuf";
 
+import { isAlertReceiver } from "../../../lib/frontend/deliveries/alerts.ts";
 import { isFifoQueue } from "../../../lib/frontend/deliveries/urls.ts";
 import { expectationKindOf } from "../../../lib/frontend/deliveries/expectations.ts";
 import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
@@ -19,6 +20,7 @@ import {
   type Path,
   type Setting,
   settingsOf,
+  shortenedPathsOf,
   SIGNING_SECRET,
   WEBHOOK_URL,
   withValues,
@@ -59,6 +61,12 @@ export interface Problem extends Pick<Wanted, "parent" | "id"> {
   readonly description: string;
 }
 
+/** A subscription that pruning leaves, and why, as a clause that follows its name. */
+export interface Spared {
+  readonly name: string;
+  readonly reason: string;
+}
+
 /** What would make Weir's subscriptions the wanted ones. It must not be applied if it has problems. */
 export interface Plan {
   /** Deletions are last, so that a replacement exists before the old subscription goes. */
@@ -66,15 +74,15 @@ export interface Plan {
   readonly problems: readonly Problem[];
   /** How many of the owners' subscriptions stay although they are not wanted. */
   readonly others: number;
-  /** The names of the unwanted subscriptions that pruning leaves, because a tenant may have made them. */
-  readonly spared: readonly string[];
+  /** The unwanted subscriptions that pruning leaves. */
+  readonly spared: readonly Spared[];
 }
 
 export interface PlanRequest {
   readonly wanted: readonly Wanted[];
   /** The parents of the wanted subscriptions, and any others that should have none. */
   readonly owners: readonly string[];
-  /** Delete these owners' other subscriptions, apart from those of `weir listen`. */
+  /** Delete these owners' other subscriptions, apart from those of `weir listen` and the {@link Plan.spared} ones. */
   readonly prune?: boolean | undefined;
   /** The caller is a tenant, who may prune what it has made itself. */
   readonly isTenant: boolean;
@@ -85,6 +93,8 @@ export interface PlanRequest {
 type Report = (path: Path, description: string) => void;
 
 const NO_VALUE = "Its value is needed.";
+const NOT_COMPARED =
+  "This could not be compared, because the token gets only the origin of the stored URL. Even a dry run needs the scope subscriptions.write.";
 
 /** Compares the wanted subscriptions with Weir's, and has Weir validate them. It changes nothing. */
 export async function planChanges(client: WeirDeliveryClient, request: PlanRequest): Promise<Plan> {
@@ -93,6 +103,13 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
     const owned = await listOwned(client, parent);
     stored.set(parent, new Map(owned.map((each) => [each.name.split("/").at(-1)!, each])));
   }
+
+  const uncompared = request.wanted.flatMap(({ parent, id }) => {
+    const before = stored.get(parent)!.get(id);
+    const paths = before === undefined ? [] : shortenedPathsOf(before);
+    return paths.map((path): Problem => ({ parent, id, path, description: NOT_COMPARED }));
+  });
+  if (uncompared.length > 0) return { changes: [], problems: uncompared, others: 0, spared: [] };
 
   const changes: Change[] = [];
   const problems: Problem[] = [];
@@ -117,15 +134,25 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
   }
 
   const others = [...stored.values()].flatMap((owned) => [...owned.values()]);
-  if (!request.prune) return { changes, problems, others: others.length, spared: [] };
-  const { prunable = [], spared = [] } = Object.groupBy(others, ({ name, createdByOperator }) =>
-    request.isTenant || createdByOperator || !name.startsWith("tenants/") ? "prunable" : "spared",
-  );
-  for (const other of prunable) {
+  if (!request.prune)
+    return { changes, problems, others: others.filter((each) => !isAlertReceiver(each)).length, spared: [] };
+  const spared: Spared[] = [];
+  for (const other of others) {
+    const reason = reasonToSpare(other, request);
+    if (reason !== undefined) {
+      spared.push({ name: other.name, reason });
+      continue;
+    }
     const { subscription } = await remove(client, other, true);
     changes.push({ action: "delete", name: other.name, before: subscription! });
   }
-  return { changes, problems, others: 0, spared: spared.map(({ name }) => name) };
+  return { changes, problems, others: 0, spared };
+}
+
+function reasonToSpare(subscription: Subscription, { isTenant }: PlanRequest): string | undefined {
+  if (isAlertReceiver(subscription)) return "which receives Weir's alerts";
+  const mayBeTenants = subscription.name.startsWith("tenants/") && !subscription.createdByOperator;
+  return mayBeTenants && !isTenant ? "which the tenant may have made" : undefined;
 }
 
 async function planCreation(client: WeirDeliveryClient, wanted: Wanted): Promise<Change> {
