@@ -1,3 +1,4 @@
+import { dropLimitOf, NO_DROP_LIMIT } from "../../lib/core/deliveries/drop-limit.ts";
 import { mayUseType } from "../../lib/frontend/event-types/used-paths.ts";
 import { countCancelled, describeVisibilityChange } from "../../lib/frontend/event-types/visibility.ts";
 import { type EventType, formatEventTypeName, type WeirEventTypeClient } from "../../sdk/event-types.ts";
@@ -71,6 +72,8 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
       `Cannot prune, because ${plural(skipped.length, "skipped file")} may describe a type. Move what is skipped out of the folder, or leave out --prune. Nothing was changed.`,
     );
 
+  /** For each type that becomes private, how many deliveries the push may cancel. */
+  const dropLimits = new Map<string, number>();
   const update = async (
     { path, omitted: _omitted, ...definition }: DefinitionFile,
     validateOnly: boolean,
@@ -79,7 +82,13 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
     const eventType = { ...definition, name: formatEventTypeName(type), etag: current.get(type)?.etag ?? "" };
     // Unlike "*", this leaves the fields of a newer server alone.
     const paths = ["description", "schema", "example", "public", "deprecated"];
-    const request = { eventType, updateMask: { paths }, validateOnly, createOnly: !current.has(type) };
+    const request = {
+      eventType,
+      updateMask: { paths },
+      validateOnly,
+      createOnly: !current.has(type),
+      maxDroppedDeliveries: dropLimits.get(type),
+    };
     return (
       await inFile(
         isModule(path) ? `${type} in ${path}` : path,
@@ -111,6 +120,7 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
     const cancelled = isPublic
       ? undefined
       : await countCancelled(client.eventTypes, formatEventTypeName(type));
+    if (cancelled !== undefined) dropLimits.set(type, options.yes ? NO_DROP_LIMIT : dropLimitOf(cancelled));
     impacts.set(type, [
       describeVisibilityChange(isPublic, receivers, cancelled),
       ...(impacts.get(type) ?? []),
@@ -134,7 +144,11 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
     // Each step is reported as it is done, so that a failure shows how far the push came.
     for (const file of changed) await print([await update(file, false)], toText([`Saved ${file.type}`]));
     for (const { name, etag, type } of removed) {
-      const deleted = await client.eventTypes.deleteEventType({ name, etag });
+      const deleted = await client.eventTypes.deleteEventType({
+        name,
+        etag,
+        maxDroppedDeliveries: dropLimits.get(type),
+      });
       await print([deleted], toText([`Removed the description of ${type}`]));
     }
   });

@@ -88,7 +88,7 @@ export function define(command: WeirCommand): void {
     ),
     "the scopes events.read and types.write",
     push,
-    { 1: "not confirmed, or a type changed in the meantime" },
+    { 1: "not confirmed, a type changed in the meantime, or more deliveries to cancel than were confirmed" },
   );
   handle(
     withCheckOptions(add("check", "Check stored events against the schemas in files")),

@@ -11,6 +11,7 @@ export const OPTION_GROUPS: OptionGroups = {
     "retry-delays",
     "max-attempts",
     "max-age",
+    "yes",
     "failure-events",
     "no-failure-events",
     "max-in-flight",

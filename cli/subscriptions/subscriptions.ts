@@ -2,7 +2,9 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
-import { describeRetried, isHeld } from "../../lib/frontend/deliveries/backlog.ts";
+import { dropLimitOf, NO_DROP_LIMIT } from "../../lib/core/deliveries/drop-limit.ts";
+import { countUnfinished, describeRetried, isHeld } from "../../lib/frontend/deliveries/backlog.ts";
+import { describeExpired } from "../../lib/frontend/deliveries/drops.ts";
 import { expectationKindOf } from "../../lib/frontend/deliveries/expectations.ts";
 import { duration, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -115,11 +117,12 @@ export function define(command: WeirCommand): void {
     create,
   );
   handle(
-    addSettings(add("update", "Change the given settings, and keep the others"), "update").addOption(
-      ANY_PRINCIPAL_OPTION,
-    ),
+    addSettings(add("update", "Change the given settings, and keep the others"), "update")
+      .addOption(ANY_PRINCIPAL_OPTION)
+      .option("--yes", "do not ask for confirmation if a lower --max-age expires unfinished deliveries"),
     EXPOSE_SCOPES,
     update,
+    { 1: "not found, refused, or not confirmed" },
   );
   for (const [name, method, scopes, description] of ACTIONS) {
     handle(add(name, description), scopes, async ({ client, options, print }: Context, id: string) => {
@@ -170,7 +173,7 @@ export function define(command: WeirCommand): void {
     ),
     WRITE_SCOPE,
     remove,
-    { 1: "not found, or not confirmed" },
+    { 1: "not found, not confirmed, or more deliveries to cancel than were confirmed" },
   );
   defineFileCommands(command);
 }
@@ -230,9 +233,9 @@ async function create(
 }
 
 async function update(
-  { client, options, print }: Context<Settings & FilterOptions & ConnectionOptions>,
+  { client, options, print }: Context<Settings & FilterOptions & ConnectionOptions & { yes?: true }>,
   id: string,
-): Promise<void> {
+): Promise<number> {
   if (!hasSettings(options)) throw new UsageError("Give at least one setting to change.");
   const current = await client.subscriptions.getSubscription({ name: subscriptionName(id, options) });
   const { name, etag, filter, destination } = current.subscription!;
@@ -241,8 +244,19 @@ async function update(
     throw new UsageError(`This version of weir does not know the destination of ${name}. Upgrade it.`);
   const paths = pathsOf(options, kind);
   const changes = await toSubscription(keepSource(options, filter), kind, destination);
+  const request = { subscription: { ...changes, name, etag }, updateMask: { paths } };
+  let maxDroppedDeliveries: number | undefined;
+  if (paths.includes("retry.max_age")) {
+    const plan = await client.subscriptions.validateSubscriptionUpdate(request);
+    const expired = { count: plan.expiredDeliveries, isCapped: plan.expiredDeliveriesCapped };
+    if (expired.count > 0) {
+      process.stderr.write(`${describeExpired(expired)}\n`);
+      if (!options.yes && !(await confirm(id))) return 1;
+    }
+    maxDroppedDeliveries = options.yes ? NO_DROP_LIMIT : dropLimitOf(expired);
+  }
   const { subscription, warnings } = await client.subscriptions.updateSubscription(
-    { subscription: { ...changes, name, etag }, updateMask: { paths } },
+    { ...request, maxDroppedDeliveries },
     ENDPOINT_CALL,
   );
   await print([subscription!], describeSubscription(subscription!));
@@ -257,6 +271,7 @@ async function update(
     process.stderr.write("Deliveries that already wait keep their times.\n");
   process.stderr.write(describeKeptBacklog(current.subscription!, subscription!));
   process.stderr.write(describeMissingCredentials(subscription!));
+  return 0;
 }
 
 async function retryNow({ client, options, print }: Context<SelectionOptions>, id: string): Promise<void> {
@@ -321,14 +336,16 @@ async function test(
 
 async function remove({ client, options, print }: Context<{ yes?: true }>, id: string): Promise<number> {
   const name = subscriptionName(id, options);
+  let maxDroppedDeliveries: number | undefined;
   if (!options.yes) {
     const { subscription } = await client.subscriptions.deleteSubscription({ name, validateOnly: true });
     process.stderr.write(
       `This deletes ${name}. Unfinished deliveries to cancel: ${unfinishedOf(subscription!)}.\n`,
     );
     if (!(await confirm(id))) return 1;
+    maxDroppedDeliveries = dropLimitOf(countUnfinished(subscription!));
   }
-  const { subscription } = await client.subscriptions.deleteSubscription({ name });
+  const { subscription } = await client.subscriptions.deleteSubscription({ name, maxDroppedDeliveries });
   await print(
     [subscription!],
     `Deleted ${name}. Unfinished deliveries cancelled: ${unfinishedOf(subscription!)}.\n`,

@@ -1,6 +1,8 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { InvalidArgumentError } from "commander";
 
+import { dropLimitOf } from "../../lib/core/deliveries/drop-limit.ts";
+import { describeDropCount } from "../../lib/frontend/deliveries/drops.ts";
 import { createWeirTenantClient, toApiJson, type WeirTenantClient } from "../../sdk/tenants.ts";
 import { duration, integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -197,16 +199,22 @@ async function update({ client, options, print }: Context<UpdateOptions>, id: st
 
 async function deleteTenant(context: Context<PlanOptions>, id: string): Promise<number> {
   const name = tenantName(id);
-  const run = async (dryRun: boolean) => {
-    const response = await context.client.tenants.deleteTenant({ name, dryRun });
+  const run = async (dryRun: boolean, maxDroppedDeliveries?: number) => {
+    const response = await context.client.tenants.deleteTenant({ name, dryRun, maxDroppedDeliveries });
+    const cancelled = { count: response.cancelledDeliveries, isCapped: response.cancelledDeliveriesCapped };
     const counts = `${plural(response.tokenCount, "token")} and ${plural(response.subscriptionCount, "subscription")}`;
     return {
       response,
-      text: `${dryRun ? "Would delete" : "Deleted"} ${name} with ${counts}. Its events stay.\n`,
+      cancelled,
+      text: `${dryRun ? "Would delete" : "Deleted"} ${name} with ${counts}, and ${dryRun ? "cancel" : "cancelled"} ${describeDropCount(cancelled)}. Its events stay.\n`,
     };
   };
-  return runPlan(context, { ...(await run(true)), isEmpty: false }, "delete", async () => {
-    const { response, text } = await run(false);
+  const plan = await run(true);
+  return runPlan(context, { ...plan, isEmpty: false }, "delete", async () => {
+    const { response, text } = await run(
+      false,
+      context.options.yes ? undefined : dropLimitOf(plan.cancelled),
+    );
     await context.print([response], text);
   });
 }

@@ -4,12 +4,13 @@ import { formatEventTypeName, parseEventTypeName } from "#core/event-types/name.
 import { quote } from "#core/violations.ts";
 import { EventTypeSchema, type EventTypeService } from "#gen/weir/v1/event_type_pb.ts";
 import { whyNotASchema } from "#json-schema/not-a-schema.ts";
-import { countUnfinishedOfType } from "#postgres/deliveries/private-types.ts";
+import { countUnfinishedOfType } from "#postgres/deliveries/drop-counts.ts";
 import { deleteDescription, findDescription, saveDescription } from "#postgres/event-types/descriptions.ts";
 import { createSemaphore } from "#runtime/semaphore.ts";
 import { auditCleared, auditKey } from "../audit/interceptor.ts";
 import { requireScope, tenantIdOf } from "../auth/auth.ts";
 import { type AdminContext } from "../context.ts";
+import { checkDropLimit, readDropLimit } from "../deliveries/drop-limit.ts";
 import { createLimiter } from "../rpc/admin-limiter.ts";
 import { invalidField, toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
@@ -41,6 +42,10 @@ export function createEventTypeService(
     const type = valueOf(parseEventTypeName(name));
     return withPermit(context, (signal) => find(catalogue, type, signal));
   };
+  const checkMakingPrivate = (type: string, dropLimit: number, context: HandlerContext) =>
+    checkDropLimit(dropLimit, `Making ${quote(type)} private would cancel`, () =>
+      withPermit(context, () => countUnfinishedOfType(database, type)),
+    );
 
   return {
     async listEventTypes({ query, describedOnly, ...request }, context) {
@@ -67,6 +72,7 @@ export function createEventTypeService(
       const { signal } = context;
       const type = valueOf(parseEventTypeName(eventType.name, "event_type.name"));
       const changes = readChanges(eventType, updateMask?.paths ?? []);
+      const dropLimit = readDropLimit(request, 0);
       for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
         const { description, count } = await withPermit(context, (signal) =>
           lookUpType(catalogue, type, signal),
@@ -79,6 +85,8 @@ export function createEventTypeService(
         if ("schema" in changes || "example" in changes)
           await checkSchemaAndExample(schemaRunner, changed, signal);
         if (changed.schema !== description.schema) requireSchema("event_type.schema", changed.schema);
+        if (description.public && !changed.public && !validateOnly)
+          await checkMakingPrivate(type, dropLimit, context);
         const saved = validateOnly
           ? changed
           : await withPermit(context, () => saveDescription(database, changed));
@@ -106,11 +114,14 @@ export function createEventTypeService(
       throw etagMismatch(type);
     },
 
-    async deleteEventType({ name, etag }, context) {
+    async deleteEventType(request, context) {
+      const { name, etag } = request;
+      const dropLimit = readDropLimit(request, 0);
       const eventType = await get(name, context);
+      if (etag !== "" && etag !== eventType.etag) throw etagMismatch(eventType.type);
+      if (eventType.public) await checkMakingPrivate(eventType.type, dropLimit, context);
       const isDone =
-        (etag === "" || etag === eventType.etag) &&
-        (eventType.etag === "" || (await withPermit(context, () => deleteDescription(database, eventType))));
+        eventType.etag === "" || (await withPermit(context, () => deleteDescription(database, eventType)));
       publicTypes.invalidate();
       if (!isDone) throw etagMismatch(eventType.type);
       context.values.get(auditKey)!.isPublic = false;

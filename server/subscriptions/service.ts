@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
+import { NO_DROP_LIMIT } from "#core/deliveries/drop-limit.ts";
 import { formatSubscriptionName, ID_RULE, isSubscriptionId, qualifiedId } from "#core/subscriptions/name.ts";
 import { type PushDestination } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
@@ -14,6 +15,7 @@ import {
   SubscriptionSchema,
   type SubscriptionService,
 } from "#gen/weir/v1/subscription_pb.ts";
+import { countNewlyTooOld, countUnfinishedOfSubscription } from "#postgres/deliveries/drop-counts.ts";
 import { RecoveryLimitError, startCatchUp } from "#postgres/recoveries/catch-up.ts";
 import { type LockedQueue, type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { findSubscription, getSubscription } from "#postgres/subscriptions/read.ts";
@@ -32,6 +34,7 @@ import {
 import { auditCleared, auditOutcome } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type AdminContext } from "../context.ts";
+import { checkDropLimit, readDropLimit } from "../deliveries/drop-limit.ts";
 import { toAttemptMessage, visibleTo } from "../deliveries/mappers.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
@@ -191,15 +194,20 @@ export function createSubscriptionService(
       return { subscription: await show(refOf(name, context), context) };
     },
 
-    async updateSubscription({ subscription: changes = create(SubscriptionSchema), updateMask }, context) {
+    async updateSubscription(request, context) {
+      const { subscription: changes = create(SubscriptionSchema), updateMask } = request;
       requireScope(context, "events.read");
       const ref = valueOf(readSubscriptionName(context, changes.name, "subscription.name"));
       const { id } = ref;
+      const dropLimit = readDropLimit(request, 0);
       for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
         const current = await find(ref, context);
         if (isOutdated(changes.etag, current)) break;
         const { read, before, ...notes } = await readUpdate(current, changes, updateMask?.paths, context);
         const { spec } = read;
+        await checkDropLimit(dropLimit, "The lower maximum age would expire", () =>
+          withPermit(context, () => countNewlyTooOld(database, current, spec.retry.maxAgeMs)),
+        );
         const { destination, secrets } = await prepare(read, { id, before }, context);
         const { result: isUpdated, subscription } = await change(ref, context, async (locked) => {
           if (etagOf(locked.subscription) !== etagOf(current)) return false;
@@ -225,14 +233,28 @@ export function createSubscriptionService(
       // Stored secrets have been through JSON, which drops the members that are undefined.
       const secrets: unknown = read.plain && JSON.parse(JSON.stringify(read.plain.secrets));
       const changesSecrets = !isDeepStrictEqual(secrets, before?.secrets);
-      return { subscription: toSpecMessage(ref.id, read.spec), changesSecrets, ...notes };
+      const expired = await withPermit(context, () =>
+        countNewlyTooOld(database, current, read.spec.retry.maxAgeMs),
+      );
+      return {
+        subscription: toSpecMessage(ref.id, read.spec),
+        changesSecrets,
+        expiredDeliveries: expired.count,
+        expiredDeliveriesCapped: expired.isCapped,
+        ...notes,
+      };
     },
 
-    async deleteSubscription({ name, validateOnly, etag }, context) {
+    async deleteSubscription(request, context) {
+      const { name, validateOnly, etag } = request;
       const ref = refOf(name, context);
+      const dropLimit = readDropLimit(request, NO_DROP_LIMIT);
       const subscription = await show(ref, context);
       if (etag !== "" && etag !== subscription.etag) throw etagMismatch(name, "deletion");
       if (validateOnly) return { subscription };
+      await checkDropLimit(dropLimit, "The deletion would cancel", () =>
+        withPermit(context, () => countUnfinishedOfSubscription(database, ref.id)),
+      );
       const isDeleted = await withPermit(context, () =>
         changeSubscription(database, ref, async (locked) => {
           if (isOutdated(etag, locked.subscription)) return false;

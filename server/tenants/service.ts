@@ -1,8 +1,10 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type ServiceImpl } from "@connectrpc/connect";
+import { NO_DROP_LIMIT } from "#core/deliveries/drop-limit.ts";
 import { formatTenantName, parseTenantName, parseTokenName } from "#core/tenants/name.ts";
 import { isTenantId } from "#core/tenants/tenant.ts";
 import { type Tenant, TenantSchema, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
+import { countUnfinishedOfTenant } from "#postgres/deliveries/drop-counts.ts";
 import { readTenantHealth } from "#postgres/subscriptions/read.ts";
 import { markForRemoval } from "#postgres/subscriptions/removals.ts";
 import { changeSubscription, deleteSubscription } from "#postgres/subscriptions/store.ts";
@@ -19,6 +21,7 @@ import { deleteKeysWithoutTenant } from "#postgres/tenants/viewer-keys.ts";
 import { auditCleared, auditOutcome } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type AdminContext } from "../context.ts";
+import { checkDropLimit, readDropLimit } from "../deliveries/drop-limit.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { idTokens, readPage, SERIAL_TOKENS } from "../rpc/fields/pages.ts";
@@ -156,10 +159,14 @@ export function createTenantService(
       });
     },
 
-    deleteTenant({ name, dryRun = true }, context) {
+    deleteTenant(request, context) {
+      const { name, dryRun = true } = request;
       const id = valueOf(parseTenantName(name));
+      const dropLimit = readDropLimit(request, NO_DROP_LIMIT);
       return withPermit(context, async (signal) => {
         const { tokenCount, subscriptionCount } = await getTenant(database, id, signal);
+        const cancelled = await countUnfinishedOfTenant(database, id);
+        if (!dryRun) await checkDropLimit(dropLimit, "The deletion would cancel", async () => cancelled);
         auditOutcome(context, { tokenCount, subscriptionCount });
         if (!dryRun) {
           // Tokens first, so that the tenant does not add subscriptions meanwhile.
@@ -175,7 +182,13 @@ export function createTenantService(
           }
           await markForRemoval(database, id);
         }
-        return { tokenCount, subscriptionCount, dryRun };
+        return {
+          tokenCount,
+          subscriptionCount,
+          cancelledDeliveries: cancelled.count,
+          cancelledDeliveriesCapped: cancelled.isCapped,
+          dryRun,
+        };
       });
     },
   };

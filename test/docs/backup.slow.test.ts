@@ -106,6 +106,7 @@ test.skipIf(findPgDump() === undefined)(
       operator.eventTypes.updateEventType({
         eventType: { name, public: isPublic },
         updateMask: { paths: ["public"] },
+        maxDroppedDeliveries: -1,
       });
     const publish = async (id: string, tenant: string, type = "placed", stage: Stage = Stage.STORED) => {
       const event = sketch(

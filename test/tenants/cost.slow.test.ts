@@ -283,6 +283,7 @@ test("a cancellation counts only what the tenant sees, with the filters that its
     operator.eventTypes.updateEventType({
       eventType: { name: `eventTypes/${type}`, public: isPublic },
       updateMask: { paths: ["public"] },
+      maxDroppedDeliveries: -1,
     });
   await setPublic(true);
   await tenant.subscribe();

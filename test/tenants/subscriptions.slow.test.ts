@@ -36,6 +36,7 @@ async function describeType(type: string, isPublic: boolean): Promise<void> {
   await operator.eventTypes.updateEventType({
     eventType: { name: `eventTypes/${type}`, public: isPublic, example: '{"amount":1}' },
     updateMask: { paths: ["public", "example"] },
+    maxDroppedDeliveries: -1,
   });
 }
 

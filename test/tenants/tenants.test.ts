@@ -69,6 +69,7 @@ test("a tenant lists its deliveries of one type, page by page, and none of a pri
   await operator.eventTypes.updateEventType({
     eventType: { name: "eventTypes/secret" },
     updateMask: { paths: ["public"] },
+    maxDroppedDeliveries: -1,
   });
   const { secret } = await operator.tenants.createTenantToken({ parent: "tenants/typed" });
   const { deliveries } = createClients(weir.baseUrl, secret);

@@ -4,9 +4,11 @@ import { ListChecks, WandSparkles } from "lucide-react";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
+import { type DropCount } from "#core/deliveries/drop-limit.ts";
 import { EventTypeSchema } from "#gen/weir/v1/event_type_pb.ts";
 import { type CheckEventsResponse, type EventType } from "#sdk/event-types.ts";
 import { api } from "../admin/clients.ts";
+import { useDropLimit } from "../admin/use-drop-limit.ts";
 import { EventName } from "../admin/values.tsx";
 import { APP_URL } from "../api/environment.ts";
 import { unlessNotFound } from "../api/errors.ts";
@@ -69,15 +71,19 @@ function Form(props: { readonly original: EventType }) {
       setOriginal(latest);
     },
   });
+  const withDropLimit = useDropLimit();
   const save = useSubmit({
-    async run() {
+    async run(cancelled: DropCount | undefined) {
       const { etag } = await edit.readLatest();
       const eventType = { ...draft, name, etag, schema: draft.schema.trim() };
-      return client.updateEventType({
-        eventType,
-        updateMask: { paths: Object.keys(draft) },
-        createOnly: etag === "",
-      });
+      return withDropLimit(cancelled, (maxDroppedDeliveries) =>
+        client.updateEventType({
+          eventType,
+          updateMask: { paths: Object.keys(draft) },
+          createOnly: etag === "",
+          maxDroppedDeliveries,
+        }),
+      );
     },
     onSuccess() {
       toast("Saved.");
@@ -96,7 +102,7 @@ function Form(props: { readonly original: EventType }) {
         variant="primary"
         scope="types.write"
         busy={save.isPending}
-        onClick={() => (draft.public === original.public ? save.submit() : setDialog("visibility"))}
+        onClick={() => (draft.public === original.public ? save.submit(undefined) : setDialog("visibility"))}
       >
         Save
       </Button>
@@ -116,7 +122,7 @@ function Form(props: { readonly original: EventType }) {
           phrase={visibility}
           action={`Save and make ${visibility}`}
           // A failure belongs next to the fields.
-          run={async () => save.submit()}
+          run={async ({ cancelled }) => save.submit(cancelled)}
           onClose={dismiss}
         >
           {(plan) => <VisibilityChange isPublic={draft.public} plan={plan} />}
@@ -163,6 +169,7 @@ function RemoveDialog({
   readonly onClose: () => void;
 }) {
   const [, navigate] = useLocation();
+  const withDropLimit = useDropLimit();
   return (
     <ConfirmDialog
       title={`Remove the description of ${type}`}
@@ -174,7 +181,11 @@ function RemoveDialog({
       blocked={({ stored }) => (stored.etag === "" ? "The description has already been removed." : undefined)}
       phrase="remove"
       action="Remove description"
-      run={({ stored }) => client.deleteEventType({ name, etag: stored.etag })}
+      run={({ stored, visibility }) =>
+        withDropLimit(visibility?.cancelled, (maxDroppedDeliveries) =>
+          client.deleteEventType({ name, etag: stored.etag, maxDroppedDeliveries }),
+        )
+      }
       onSuccess={() => {
         toast("The description was removed.");
         navigate("/event-types");

@@ -2,11 +2,8 @@ import { useQuery } from "@tanstack/react-query";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { mayUseType } from "#frontend/event-types/used-paths.ts";
-import {
-  type CancelledDeliveries,
-  countCancelled,
-  describeVisibilityChange,
-} from "#frontend/event-types/visibility.ts";
+import { type DropCount } from "#core/deliveries/drop-limit.ts";
+import { countCancelled, describeVisibilityChange } from "#frontend/event-types/visibility.ts";
 import { type EventType } from "#sdk/event-types.ts";
 import { api } from "../admin/clients.ts";
 import { PlanTable } from "../admin/plan.tsx";
@@ -65,7 +62,7 @@ async function findReceivers(type: string, parent: string, signal?: AbortSignal)
 export interface VisibilityPlan {
   /** Undefined if the tenants' subscriptions cannot be listed. */
   readonly found: Found | undefined;
-  readonly cancelled: CancelledDeliveries | undefined;
+  readonly cancelled: DropCount | undefined;
 }
 
 /** Finds the tenants' subscriptions that can match a type and, if it becomes private, how many deliveries that cancels. */

@@ -3,10 +3,11 @@ import { useState } from "react";
 import { useLocation } from "wouter";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { describeRetried } from "#frontend/deliveries/backlog.ts";
+import { countUnfinished, describeRetried } from "#frontend/deliveries/backlog.ts";
 import { hasDeliveries, isExpectation } from "#frontend/deliveries/expectations.ts";
 import { tenantIdIn } from "#sdk/index.ts";
 import { ActionButton } from "../admin/action-button.tsx";
+import { useDropLimit } from "../admin/use-drop-limit.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
@@ -107,6 +108,7 @@ async function retryWaiting(name: string): Promise<string> {
 
 function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
   const [, navigate] = useLocation();
+  const withDropLimit = useDropLimit();
   return (
     <ConfirmDialog
       title={`Delete ${subscriptionLabel(name)}`}
@@ -114,7 +116,11 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
       plan={() => api.subscriptions.deleteSubscription({ name, validateOnly: true })}
       phrase={idOf(name)}
       action="Delete subscription"
-      run={() => api.subscriptions.deleteSubscription({ name })}
+      run={({ subscription }) =>
+        withDropLimit(countUnfinished(subscription!), (maxDroppedDeliveries) =>
+          api.subscriptions.deleteSubscription({ name, maxDroppedDeliveries }),
+        )
+      }
       onSuccess={() => {
         toast("Subscription deleted.");
         navigate(href("/subscriptions", { tenant: tenantIdIn(name) }), { replace: true });

@@ -6,6 +6,7 @@ import { Link, useLocation } from "wouter";
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { api, CURRENT } from "../admin/clients.ts";
 import { DetailPage } from "../admin/navigation.tsx";
+import { useDropLimit } from "../admin/use-drop-limit.ts";
 import { equals } from "../filter/conditions.ts";
 import { formatCount } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
@@ -80,6 +81,7 @@ export function TenantDetail({ name }: { readonly name: string }) {
 
 function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
   const [, navigate] = useLocation();
+  const withDropLimit = useDropLimit();
   return (
     <ConfirmDialog
       title={`Delete the tenant ${tenantLabel(name)}`}
@@ -87,14 +89,19 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
       plan={() => api.tenants.deleteTenant({ name, dryRun: true })}
       phrase={tenantLabel(name)}
       action="Delete tenant"
-      run={() => api.tenants.deleteTenant({ name, dryRun: false })}
+      run={(plan) =>
+        withDropLimit(
+          { count: plan.cancelledDeliveries, isCapped: plan.cancelledDeliveriesCapped },
+          (maxDroppedDeliveries) => api.tenants.deleteTenant({ name, dryRun: false, maxDroppedDeliveries }),
+        )
+      }
       onSuccess={() => {
         toast("Tenant deleted.");
         navigate("/tenants", { replace: true });
       }}
       onClose={onClose}
     >
-      {({ subscriptionCount, tokenCount }) => (
+      {({ subscriptionCount, tokenCount, cancelledDeliveries, cancelledDeliveriesCapped }) => (
         <>
           <Notice tone="warning">
             Its subscriptions stop getting events, their signing keys are lost, and their unfinished
@@ -104,6 +111,10 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
           <Details
             items={[
               ["Subscriptions to delete", formatCount(subscriptionCount)],
+              [
+                "Deliveries to cancel",
+                `${formatCount(cancelledDeliveries)}${cancelledDeliveriesCapped ? "+" : ""}`,
+              ],
               ["Tokens to delete", formatCount(tokenCount)],
             ]}
           />

@@ -1,18 +1,13 @@
+import { type DropCount } from "#core/deliveries/drop-limit.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { type WeirEventTypeClient } from "#sdk/event-types.ts";
 import { plural } from "../amounts.ts";
-
-/** How many deliveries are cancelled if a type becomes private. If the count is capped, there are more. */
-export interface CancelledDeliveries {
-  readonly count: number;
-  readonly isCapped: boolean;
-}
 
 /** Asks how many deliveries making a type private would cancel. Returns undefined if the server does not say. */
 export async function countCancelled(
   eventTypes: WeirEventTypeClient["eventTypes"],
   name: string,
-): Promise<CancelledDeliveries | undefined> {
+): Promise<DropCount | undefined> {
   const request = {
     eventType: { name, public: false },
     updateMask: { paths: ["public"] },
@@ -31,7 +26,7 @@ export async function countCancelled(
 export function describeVisibilityChange(
   isPublic: boolean,
   receivers: readonly Pick<Subscription, "name">[] | undefined,
-  cancelled: CancelledDeliveries | undefined,
+  cancelled: DropCount | undefined,
 ): string {
   const access = isPublic
     ? "The type becomes public, so each tenant can read its own events of this type, including those that are already stored."
@@ -47,7 +42,7 @@ export function describeVisibilityChange(
   return `${access} ${who} ${verb} getting it.${loss}`;
 }
 
-function describeLoss(cancelled: CancelledDeliveries | undefined): string {
+function describeLoss(cancelled: DropCount | undefined): string {
   const rule = " Tenants' unfinished deliveries of this type are cancelled, and the tenants are not told.";
   if (cancelled === undefined) return rule;
   const { count, isCapped } = cancelled;

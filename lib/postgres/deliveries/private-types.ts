@@ -22,18 +22,3 @@ select distinct subscription as key from (
 export async function queuesWithPrivateTypes(db: Database): Promise<readonly { readonly key: number }[]> {
   return (await db.pool.query<{ key: number }>({ name: "deliveries.private-types", text: QUEUES })).rows;
 }
-
-const MAX_COUNTED = 10_000;
-
-const COUNT = `select count(*)::int from (
-  select from delivery.delivery where finished_at is null and event_type = $1
-  order by event_type, subscription limit ${MAX_COUNTED + 1}) as unfinished`;
-
-/** Counts the tenants' unfinished deliveries of a type, up to a limit. If the count is capped, there are more. */
-export async function countUnfinishedOfType(
-  db: Database,
-  type: string,
-): Promise<{ readonly count: number; readonly isCapped: boolean }> {
-  const { count } = (await db.pool.query<{ count: number }>(COUNT, [type])).rows[0]!;
-  return { count: Math.min(count, MAX_COUNTED), isCapped: count > MAX_COUNTED };
-}

@@ -32,7 +32,11 @@ export async function startInstallation(
   const operator = createClients(weir.baseUrl, await weir.token());
   const setPublic: Installation["setPublic"] = async (type, isPublic) => {
     const eventType = { name: `eventTypes/${type}`, public: isPublic };
-    await operator.eventTypes.updateEventType({ eventType, updateMask: { paths: ["public"] } });
+    await operator.eventTypes.updateEventType({
+      eventType,
+      updateMask: { paths: ["public"] },
+      maxDroppedDeliveries: -1,
+    });
   };
   for (const type of publicTypes) await setPublic(type, true);
   return {

@@ -3,12 +3,14 @@ import { useState } from "react";
 import { Link, useLocation } from "wouter";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { countUnfinished } from "#frontend/deliveries/backlog.ts";
 import { api } from "../../admin/clients.ts";
+import { useDropLimit } from "../../admin/use-drop-limit.ts";
 import { href } from "../../lib/url-state.ts";
 import { PauseButton } from "../../subscriptions/pause-button.tsx";
 import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
 import { RotateDialog } from "../../subscriptions/secret.tsx";
-import { formatBacklog } from "../../subscriptions/status.tsx";
+import { formatUnfinished } from "../../subscriptions/status.tsx";
 import { Button } from "../../ui/button.tsx";
 import { ConfirmDialog } from "../../ui/forms/confirm-dialog.tsx";
 import { Details } from "../../ui/details.tsx";
@@ -22,6 +24,7 @@ export function EndpointActions({ endpoint }: { readonly endpoint: Subscription 
   const { name } = endpoint;
   const [dialog, setDialog] = useState<"example" | "rotate" | "delete">();
   const [, navigate] = useLocation();
+  const withDropLimit = useDropLimit(name);
   const { isPush, hasSigningKey } = destinationOf(endpoint);
   const close = (): void => setDialog(undefined);
   return (
@@ -59,7 +62,11 @@ export function EndpointActions({ endpoint }: { readonly endpoint: Subscription 
           plan={() => api.subscriptions.deleteSubscription({ name, validateOnly: true })}
           phrase="delete"
           action="Delete endpoint"
-          run={() => api.subscriptions.deleteSubscription({ name })}
+          run={({ subscription }) =>
+            withDropLimit(countUnfinished(subscription!), (maxDroppedDeliveries) =>
+              api.subscriptions.deleteSubscription({ name, maxDroppedDeliveries }),
+            )
+          }
           onSuccess={() => {
             toast("Endpoint deleted.");
             navigate("/", { replace: true });
@@ -70,7 +77,7 @@ export function EndpointActions({ endpoint }: { readonly endpoint: Subscription 
             <Details
               items={[
                 ["URL", <code>{addressOf(subscription)}</code>],
-                ["Deliveries to cancel", formatBacklog(subscription)],
+                ["Deliveries to cancel", formatUnfinished(subscription)],
               ]}
             />
           )}

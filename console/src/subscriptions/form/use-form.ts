@@ -4,6 +4,7 @@ import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { tenantIdIn, weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
 import { fromTimeInput } from "../../admin/plan.tsx";
+import { useDropLimit } from "../../admin/use-drop-limit.ts";
 import { describeViolation } from "../../api/errors.ts";
 import { useIsUnedited } from "../../ui/forms/form-error.tsx";
 import { toast } from "../../ui/toast.tsx";
@@ -84,6 +85,7 @@ export function useSubscriptionForm(options: FormOptions) {
     return found.some((warning) => !warnings.includes(warning));
   }
   const create = useCreate((found) => !showWarnings(found));
+  const withDropLimit = useDropLimit(draft.maxAge);
   const save = useSubmit({
     async run(): Promise<Saved | undefined> {
       if (original === undefined) {
@@ -97,7 +99,9 @@ export function useSubscriptionForm(options: FormOptions) {
       // The update itself reports any error.
       const validated = await api.subscriptions.validateSubscriptionUpdate(update).catch(() => undefined);
       if (showWarnings(validated?.warnings ?? [])) return undefined;
-      await api.subscriptions.updateSubscription(update);
+      await withDropLimit(undefined, (maxDroppedDeliveries) =>
+        api.subscriptions.updateSubscription({ ...update, maxDroppedDeliveries }),
+      );
       return { name: original.name, newSecret: "" };
     },
     onSuccess(saved) {

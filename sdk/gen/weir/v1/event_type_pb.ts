@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/v1/event_type.proto.
  */
 export const file_weir_v1_event_type: GenFile = /*@__PURE__*/
-  fileDesc("Chh3ZWlyL3YxL2V2ZW50X3R5cGUucHJvdG8SB3dlaXIudjEipQEKCUV2ZW50VHlwZRIMCgRuYW1lGAEgASgJEgwKBHR5cGUYAiABKAkSEwoLZGVzY3JpcHRpb24YAyABKAkSDgoGc2NoZW1hGAQgASgJEg8KB2V4YW1wbGUYBSABKAkSDgoGcHVibGljGAYgASgIEhIKCmRlcHJlY2F0ZWQYByABKAgSDAoEZXRhZxgIIAEoCRIUCgxyZWNlbnRfY291bnQYCSABKAMiZQoVTGlzdEV2ZW50VHlwZXNSZXF1ZXN0Eg0KBXF1ZXJ5GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoBRISCgpwYWdlX3Rva2VuGAMgASgJEhYKDmRlc2NyaWJlZF9vbmx5GAQgASgIIloKFkxpc3RFdmVudFR5cGVzUmVzcG9uc2USJwoLZXZlbnRfdHlwZXMYASADKAsyEi53ZWlyLnYxLkV2ZW50VHlwZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIwoTR2V0RXZlbnRUeXBlUmVxdWVzdBIMCgRuYW1lGAEgASgJIj4KFEdldEV2ZW50VHlwZVJlc3BvbnNlEiYKCmV2ZW50X3R5cGUYASABKAsyEi53ZWlyLnYxLkV2ZW50VHlwZSKdAQoWVXBkYXRlRXZlbnRUeXBlUmVxdWVzdBImCgpldmVudF90eXBlGAEgASgLMhIud2Vpci52MS5FdmVudFR5cGUSLwoLdXBkYXRlX21hc2sYAiABKAsyGi5nb29nbGUucHJvdG9idWYuRmllbGRNYXNrEhUKDXZhbGlkYXRlX29ubHkYAyABKAgSEwoLY3JlYXRlX29ubHkYBCABKAgiugEKF1VwZGF0ZUV2ZW50VHlwZVJlc3BvbnNlEiYKCmV2ZW50X3R5cGUYASABKAsyEi53ZWlyLnYxLkV2ZW50VHlwZRIWCg5jbGVhcmVkX2ZpZWxkcxgCIAMoCRIhChRjYW5jZWxsZWRfZGVsaXZlcmllcxgDIAEoBUgAiAEBEiMKG2NhbmNlbGxlZF9kZWxpdmVyaWVzX2NhcHBlZBgEIAEoCEIXChVfY2FuY2VsbGVkX2RlbGl2ZXJpZXMiNAoWRGVsZXRlRXZlbnRUeXBlUmVxdWVzdBIMCgRuYW1lGAEgASgJEgwKBGV0YWcYAiABKAkiQQoXRGVsZXRlRXZlbnRUeXBlUmVzcG9uc2USJgoKZXZlbnRfdHlwZRgBIAEoCzISLndlaXIudjEuRXZlbnRUeXBlIiIKEkluZmVyU2NoZW1hUmVxdWVzdBIMCgRuYW1lGAEgASgJIjYKE0luZmVyU2NoZW1hUmVzcG9uc2USDgoGc2NoZW1hGAEgASgJEg8KB3NhbXBsZWQYAiABKAUiVgoSQ2hlY2tFdmVudHNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDgoGZmlsdGVyGAIgASgJEg4KBnNjaGVtYRgDIAEoCRISCgpwYWdlX3Rva2VuGAQgASgJIpwBChNDaGVja0V2ZW50c1Jlc3BvbnNlEg8KB2NoZWNrZWQYASABKAUSDwoHaW52YWxpZBgCIAEoBRInCghleGFtcGxlcxgDIAMoCzIVLndlaXIudjEuSW52YWxpZEV2ZW50EhEKCXRydW5jYXRlZBgEIAEoCBIXCg9uZXh0X3BhZ2VfdG9rZW4YBSABKAkSDgoGZXJhc2VkGAYgASgFIi0KDEludmFsaWRFdmVudBINCgVldmVudBgBIAEoCRIOCgZlcnJvcnMYAiADKAky7AQKEEV2ZW50VHlwZVNlcnZpY2USaQoOTGlzdEV2ZW50VHlwZXMSHi53ZWlyLnYxLkxpc3RFdmVudFR5cGVzUmVxdWVzdBofLndlaXIudjEuTGlzdEV2ZW50VHlwZXNSZXNwb25zZSIWkAIBiucYC2V2ZW50cy5yZWFkkOcYARJjCgxHZXRFdmVudFR5cGUSHC53ZWlyLnYxLkdldEV2ZW50VHlwZVJlcXVlc3QaHS53ZWlyLnYxLkdldEV2ZW50VHlwZVJlc3BvbnNlIhaQAgGK5xgLZXZlbnRzLnJlYWSQ5xgBEmUKD1VwZGF0ZUV2ZW50VHlwZRIfLndlaXIudjEuVXBkYXRlRXZlbnRUeXBlUmVxdWVzdBogLndlaXIudjEuVXBkYXRlRXZlbnRUeXBlUmVzcG9uc2UiD4rnGAt0eXBlcy53cml0ZRJlCg9EZWxldGVFdmVudFR5cGUSHy53ZWlyLnYxLkRlbGV0ZUV2ZW50VHlwZVJlcXVlc3QaIC53ZWlyLnYxLkRlbGV0ZUV2ZW50VHlwZVJlc3BvbnNlIg+K5xgLdHlwZXMud3JpdGUSXAoLSW5mZXJTY2hlbWESGy53ZWlyLnYxLkluZmVyU2NoZW1hUmVxdWVzdBocLndlaXIudjEuSW5mZXJTY2hlbWFSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkElwKC0NoZWNrRXZlbnRzEhsud2Vpci52MS5DaGVja0V2ZW50c1JlcXVlc3QaHC53ZWlyLnYxLkNoZWNrRXZlbnRzUmVzcG9uc2UiEpACAYrnGAtldmVudHMucmVhZGIGcHJvdG8z", [file_google_protobuf_field_mask, file_weir_v1_options]);
+  fileDesc("Chh3ZWlyL3YxL2V2ZW50X3R5cGUucHJvdG8SB3dlaXIudjEipQEKCUV2ZW50VHlwZRIMCgRuYW1lGAEgASgJEgwKBHR5cGUYAiABKAkSEwoLZGVzY3JpcHRpb24YAyABKAkSDgoGc2NoZW1hGAQgASgJEg8KB2V4YW1wbGUYBSABKAkSDgoGcHVibGljGAYgASgIEhIKCmRlcHJlY2F0ZWQYByABKAgSDAoEZXRhZxgIIAEoCRIUCgxyZWNlbnRfY291bnQYCSABKAMiZQoVTGlzdEV2ZW50VHlwZXNSZXF1ZXN0Eg0KBXF1ZXJ5GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoBRISCgpwYWdlX3Rva2VuGAMgASgJEhYKDmRlc2NyaWJlZF9vbmx5GAQgASgIIloKFkxpc3RFdmVudFR5cGVzUmVzcG9uc2USJwoLZXZlbnRfdHlwZXMYASADKAsyEi53ZWlyLnYxLkV2ZW50VHlwZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIwoTR2V0RXZlbnRUeXBlUmVxdWVzdBIMCgRuYW1lGAEgASgJIj4KFEdldEV2ZW50VHlwZVJlc3BvbnNlEiYKCmV2ZW50X3R5cGUYASABKAsyEi53ZWlyLnYxLkV2ZW50VHlwZSLdAQoWVXBkYXRlRXZlbnRUeXBlUmVxdWVzdBImCgpldmVudF90eXBlGAEgASgLMhIud2Vpci52MS5FdmVudFR5cGUSLwoLdXBkYXRlX21hc2sYAiABKAsyGi5nb29nbGUucHJvdG9idWYuRmllbGRNYXNrEhUKDXZhbGlkYXRlX29ubHkYAyABKAgSEwoLY3JlYXRlX29ubHkYBCABKAgSIwoWbWF4X2Ryb3BwZWRfZGVsaXZlcmllcxgFIAEoBUgAiAEBQhkKF19tYXhfZHJvcHBlZF9kZWxpdmVyaWVzIroBChdVcGRhdGVFdmVudFR5cGVSZXNwb25zZRImCgpldmVudF90eXBlGAEgASgLMhIud2Vpci52MS5FdmVudFR5cGUSFgoOY2xlYXJlZF9maWVsZHMYAiADKAkSIQoUY2FuY2VsbGVkX2RlbGl2ZXJpZXMYAyABKAVIAIgBARIjChtjYW5jZWxsZWRfZGVsaXZlcmllc19jYXBwZWQYBCABKAhCFwoVX2NhbmNlbGxlZF9kZWxpdmVyaWVzInQKFkRlbGV0ZUV2ZW50VHlwZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIMCgRldGFnGAIgASgJEiMKFm1heF9kcm9wcGVkX2RlbGl2ZXJpZXMYAyABKAVIAIgBAUIZChdfbWF4X2Ryb3BwZWRfZGVsaXZlcmllcyJBChdEZWxldGVFdmVudFR5cGVSZXNwb25zZRImCgpldmVudF90eXBlGAEgASgLMhIud2Vpci52MS5FdmVudFR5cGUiIgoSSW5mZXJTY2hlbWFSZXF1ZXN0EgwKBG5hbWUYASABKAkiNgoTSW5mZXJTY2hlbWFSZXNwb25zZRIOCgZzY2hlbWEYASABKAkSDwoHc2FtcGxlZBgCIAEoBSJWChJDaGVja0V2ZW50c1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIOCgZmaWx0ZXIYAiABKAkSDgoGc2NoZW1hGAMgASgJEhIKCnBhZ2VfdG9rZW4YBCABKAkinAEKE0NoZWNrRXZlbnRzUmVzcG9uc2USDwoHY2hlY2tlZBgBIAEoBRIPCgdpbnZhbGlkGAIgASgFEicKCGV4YW1wbGVzGAMgAygLMhUud2Vpci52MS5JbnZhbGlkRXZlbnQSEQoJdHJ1bmNhdGVkGAQgASgIEhcKD25leHRfcGFnZV90b2tlbhgFIAEoCRIOCgZlcmFzZWQYBiABKAUiLQoMSW52YWxpZEV2ZW50Eg0KBWV2ZW50GAEgASgJEg4KBmVycm9ycxgCIAMoCTLsBAoQRXZlbnRUeXBlU2VydmljZRJpCg5MaXN0RXZlbnRUeXBlcxIeLndlaXIudjEuTGlzdEV2ZW50VHlwZXNSZXF1ZXN0Gh8ud2Vpci52MS5MaXN0RXZlbnRUeXBlc1Jlc3BvbnNlIhaQAgGK5xgLZXZlbnRzLnJlYWSQ5xgBEmMKDEdldEV2ZW50VHlwZRIcLndlaXIudjEuR2V0RXZlbnRUeXBlUmVxdWVzdBodLndlaXIudjEuR2V0RXZlbnRUeXBlUmVzcG9uc2UiFpACAYrnGAtldmVudHMucmVhZJDnGAESZQoPVXBkYXRlRXZlbnRUeXBlEh8ud2Vpci52MS5VcGRhdGVFdmVudFR5cGVSZXF1ZXN0GiAud2Vpci52MS5VcGRhdGVFdmVudFR5cGVSZXNwb25zZSIPiucYC3R5cGVzLndyaXRlEmUKD0RlbGV0ZUV2ZW50VHlwZRIfLndlaXIudjEuRGVsZXRlRXZlbnRUeXBlUmVxdWVzdBogLndlaXIudjEuRGVsZXRlRXZlbnRUeXBlUmVzcG9uc2UiD4rnGAt0eXBlcy53cml0ZRJcCgtJbmZlclNjaGVtYRIbLndlaXIudjEuSW5mZXJTY2hlbWFSZXF1ZXN0Ghwud2Vpci52MS5JbmZlclNjaGVtYVJlc3BvbnNlIhKQAgGK5xgLZXZlbnRzLnJlYWQSXAoLQ2hlY2tFdmVudHMSGy53ZWlyLnYxLkNoZWNrRXZlbnRzUmVxdWVzdBocLndlaXIudjEuQ2hlY2tFdmVudHNSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkYgZwcm90bzM", [file_google_protobuf_field_mask, file_weir_v1_options]);
 
 /**
  * One value of the CloudEvents attribute `type`, and what is known about it.
@@ -240,6 +240,15 @@ export type UpdateEventTypeRequest = Message<"weir.v1.UpdateEventTypeRequest"> &
    * @generated from field: bool create_only = 4;
    */
   createOnly: boolean;
+
+  /**
+   * The call fails with FAILED_PRECONDITION (TOO_MANY_DROPPED_DELIVERIES), and changes nothing, if it would cancel more
+   * deliveries than this by making the type private.
+   * From 0 to 10,000, or -1 for no limit. Default 0. It is not checked with validate_only.
+   *
+   * @generated from field: optional int32 max_dropped_deliveries = 5;
+   */
+  maxDroppedDeliveries?: number | undefined;
 };
 
 /**
@@ -312,6 +321,15 @@ export type DeleteEventTypeRequest = Message<"weir.v1.DeleteEventTypeRequest"> &
    * @generated from field: string etag = 2;
    */
   etag: string;
+
+  /**
+   * The call fails with FAILED_PRECONDITION (TOO_MANY_DROPPED_DELIVERIES), and changes nothing, if it would cancel more
+   * deliveries than this by making the type private.
+   * From 0 to 10,000, or -1 for no limit. Default 0.
+   *
+   * @generated from field: optional int32 max_dropped_deliveries = 3;
+   */
+  maxDroppedDeliveries?: number | undefined;
 };
 
 /**
@@ -554,7 +572,8 @@ export const EventTypeService: GenService<{
   },
   /**
    * Changes the description of a type, or creates it. The type need not have any events. Making a type public also
-   * needs the scope events.read. Making it private cancels tenants' unfinished deliveries of the type.
+   * needs the scope events.read. Making it private cancels tenants' unfinished deliveries of the type, so it is refused
+   * if there are more than max_dropped_deliveries.
    *
    * Errors: INVALID_ARGUMENT for a schema that cannot be used (INVALID_SCHEMA) or an example that does not match it
    * (SCHEMA_MISMATCH); ABORTED (ETAG_MISMATCH) if event_type.etag is set and out of date, or if create_only is set and
@@ -569,7 +588,8 @@ export const EventTypeService: GenService<{
   },
   /**
    * Removes the description, schema, example and flags of a type. Its events stay, and the type is listed as long as it
-   * has stored events. A public type becomes private, which cancels tenants' unfinished deliveries of the type.
+   * has stored events. A public type becomes private, which cancels tenants' unfinished deliveries of the type. The call
+   * is refused if there are more than max_dropped_deliveries.
    *
    * Errors: as GetEventType; ABORTED (ETAG_MISMATCH) if etag is set and out of date.
    *

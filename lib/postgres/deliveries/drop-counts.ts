@@ -1,0 +1,50 @@
+import { type DropCount, MAX_COUNTED_DROPS } from "#core/deliveries/drop-limit.ts";
+
+import { type Database } from "../db/pool.ts";
+import { firstUnfinished } from "../subscriptions/backlog.ts";
+import { type SubscriptionRow } from "../subscriptions/queue.ts";
+
+const LIMIT = MAX_COUNTED_DROPS + 1;
+
+async function countRows(db: Database, select: string, values: readonly unknown[]): Promise<DropCount> {
+  const text = `select count(*)::int from (${select} limit ${LIMIT}) as dropped`;
+  const { count } = (await db.pool.query<{ count: number }>(text, [...values])).rows[0]!;
+  return { count: Math.min(count, MAX_COUNTED_DROPS), isCapped: count > MAX_COUNTED_DROPS };
+}
+
+const unfinishedWhere = (condition: string): string =>
+  `select from delivery.subscription, lateral ${firstUnfinished(LIMIT)} where subscription.deleted_at is null and ${condition}`;
+
+/** Counts a subscription's unfinished deliveries. */
+export function countUnfinishedOfSubscription(db: Database, id: string): Promise<DropCount> {
+  return countRows(db, unfinishedWhere("subscription.id = $1"), [id]);
+}
+
+/** Counts the unfinished deliveries of all of a tenant's subscriptions. */
+export function countUnfinishedOfTenant(db: Database, tenant: string): Promise<DropCount> {
+  return countRows(db, unfinishedWhere("subscription.tenant = $1"), [tenant]);
+}
+
+const OF_TYPE = `select from delivery.delivery where finished_at is null and event_type = $1 order by event_type, subscription`;
+
+/** Counts the tenants' unfinished deliveries of a type. */
+export function countUnfinishedOfType(db: Database, type: string): Promise<DropCount> {
+  return countRows(db, OF_TYPE, [type]);
+}
+
+const BETWEEN_AGES = `
+select from delivery.delivery
+where subscription = $1 and finished_at is null and age_from < now() - $2::float8 * interval '1 ms'
+  and age_from >= coalesce(now() - $3::float8 * interval '1 ms', '-infinity')
+order by age_from`;
+
+/** Counts the unfinished deliveries that are older than a new maximum age, but not than the subscription's current one. */
+export async function countNewlyTooOld(
+  db: Database,
+  { key, retry }: Pick<SubscriptionRow, "key" | "retry">,
+  maxAgeMs: number | undefined,
+): Promise<DropCount> {
+  if (maxAgeMs === undefined || maxAgeMs >= (retry.maxAgeMs ?? Infinity))
+    return { count: 0, isCapped: false };
+  return countRows(db, BETWEEN_AGES, [key, maxAgeMs, retry.maxAgeMs ?? null]);
+}
