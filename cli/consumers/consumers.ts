@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { InvalidArgumentError, Option } from "commander";
 
+import { targetOfPlan } from "../../lib/frontend/restart-target.ts";
 import { type Consumer, createWeirAdminClient, toApiJson, type WeirAdminClient } from "../../sdk/admin.ts";
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { shellQuote } from "../../lib/frontend/shell.ts";
@@ -238,7 +239,11 @@ async function restart(context: Context): Promise<number> {
     group,
     async () => {
       const wait = durationFromMs(Math.round(waitSeconds * 1_000));
-      const run = await client.restartConsumer({ name, target, wait, dryRun: false }, timeoutOf(context));
+      const confirmed = options.yes ? target : targetOfPlan(target, response.seeks);
+      const run = await client.restartConsumer(
+        { name, target: confirmed, wait, dryRun: false },
+        timeoutOf(context),
+      );
       await print([run], describeConsumer(consumerOf(run)));
     },
   );

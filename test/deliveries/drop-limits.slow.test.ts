@@ -190,3 +190,22 @@ describe.each<[string, (backlog: Backlog) => { args: string[]; word: string; pla
     await backlog.expectDropped();
   }, 60_000);
 });
+
+it("weir consumers restart --to latest does not skip an event that was accepted after its plan", async () => {
+  const { group } = fixture.weir;
+  const queue = await fixture.pull();
+  const accept = (id: string) =>
+    fixture.clients.ingest.createEvent({ event: toMessage(sketch({ source: queue.source, id })) });
+  expect(await runWithEnv(env, ["consumers", "stop", group])).toMatchObject({ code: 0 });
+  await accept("planned");
+
+  const line = ["consumers", "restart", group, "--to", "latest"];
+  const running = startCommand(line, { cwd: emptyFolder.path, env, isOnTerminal: true });
+  await expect.poll(() => running.written, { timeout: 20_000 }).toContain("to confirm:");
+  await accept("later");
+  running.type(`${group}\n`);
+  expect(await running.ended).toMatchObject({ code: 0 });
+
+  await expect.poll(() => queue.deliveries(), { timeout: 20_000 }).toHaveLength(1);
+  await queue.until("later", "PENDING");
+}, 60_000);

@@ -1,6 +1,7 @@
 import { useState } from "react";
 
 import { type Consumer, type PartitionOffset, type Seek } from "#gen/weir/admin/v1/consumer_pb.ts";
+import { targetOfPlan } from "#frontend/restart-target.ts";
 import { type RestartTarget } from "#sdk/admin.ts";
 import { api } from "../admin/clients.ts";
 import { Choices, fromTimeInput, OptionsDialog, PlanTable, TimeField, toTimeInput } from "../admin/plan.tsx";
@@ -91,12 +92,9 @@ export function RestartDialog({ consumer, rewindTo = [], onClose }: RestartDialo
       phrase={idOf(name)}
       action="Reset offsets"
       run={async ({ seeks }) => {
-        // The end of the log keeps moving. Using the plan's offsets skips no more than was confirmed.
-        const offsetsOfPlan = seeks.map(({ topic, partition, to }) => ({ topic, partition, offset: to }));
-        const pinned: RestartTarget = { case: "explicit", value: { offsets: offsetsOfPlan } };
         await api.consumers.restartConsumer({
           name,
-          target: kind === "latest" || kind === "time" ? pinned : target,
+          target: targetOfPlan(target, seeks),
           dryRun: false,
         });
         toast("The offset reset has begun.");
