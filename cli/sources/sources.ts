@@ -4,6 +4,7 @@ import { createWeirAdminClient, toApiJson, type WeirAdminClient } from "../../sd
 import { duration } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
+import { time } from "../command/layout.ts";
 import {
   createHandle,
   defineGroup,
@@ -163,8 +164,11 @@ async function listRejections(
 async function remove({ client, options, print }: Context<{ yes?: true }>, id: string): Promise<number> {
   const name = sourceName(id);
   if (!options.yes) {
-    await client.getSource({ name });
+    const { health } = (await client.getSource({ name })).source!;
     process.stderr.write(`This deletes ${name} and its rejections. The provider's requests then get 404.\n`);
+    process.stderr.write(
+      `Accepted requests: ${health?.acceptedCount ?? 0}. Last accepted: ${time(health?.lastAcceptTime) || "never"}.\n`,
+    );
     if (!(await confirm(id))) return 1;
   }
   const { source } = await client.deleteSource({ name });

@@ -38,7 +38,10 @@ describe("weir sources", () => {
     await expect.poll(() => output("sources")).toMatch(/^later +stripe +1 +\d+ +\d{4}-\S+ +http/m);
     expect(await output(rotate, "HANDLER_SECRET")).toMatch(/^Old secret +valid until \d{4}-/m);
 
-    expect(await weir("sources delete later")).toMatchObject({ code: 1 });
+    expect(await weir("sources delete later")).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/Accepted requests: 1\. Last accepted: \d{4}-/),
+    });
     expect(await json("sources delete sources/later --yes")).toMatchObject({ name: "sources/later", url });
     expect(await weir("sources get later")).toMatchObject({ code: 1 });
   });
