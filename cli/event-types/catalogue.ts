@@ -1,4 +1,4 @@
-import { dropLimitOf, NO_DROP_LIMIT } from "../../lib/core/deliveries/drop-limit.ts";
+import { dropLimitOf, NO_DROP_LIMIT } from "../../lib/frontend/deliveries/drops.ts";
 import { mayUseType } from "../../lib/frontend/event-types/used-paths.ts";
 import { countCancelled, describeVisibilityChange } from "../../lib/frontend/event-types/visibility.ts";
 import { type EventType, formatEventTypeName, type WeirEventTypeClient } from "../../sdk/event-types.ts";

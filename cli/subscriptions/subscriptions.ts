@@ -2,9 +2,8 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
-import { dropLimitOf, NO_DROP_LIMIT } from "../../lib/core/deliveries/drop-limit.ts";
 import { countUnfinished, describeRetried, isHeld } from "../../lib/frontend/deliveries/backlog.ts";
-import { describeExpired } from "../../lib/frontend/deliveries/drops.ts";
+import { describeExpired, dropLimitOf, NO_DROP_LIMIT } from "../../lib/frontend/deliveries/drops.ts";
 import { expectationKindOf } from "../../lib/frontend/deliveries/expectations.ts";
 import { duration, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";

@@ -1,8 +1,7 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { InvalidArgumentError } from "commander";
 
-import { dropLimitOf } from "../../lib/core/deliveries/drop-limit.ts";
-import { describeDropCount } from "../../lib/frontend/deliveries/drops.ts";
+import { describeDropCount, dropLimitOf } from "../../lib/frontend/deliveries/drops.ts";
 import { createWeirTenantClient, toApiJson, type WeirTenantClient } from "../../sdk/tenants.ts";
 import { duration, integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";

@@ -260,7 +260,13 @@ describe("subscriptions", () => {
     await page.getByRole("menuitem", { name: "Delete…" }).click();
     await expectText(page.getByRole("dialog"), /^3$/);
     await screenshot(page, "subscription-delete");
+    await send("/billing", "never-4");
     await confirm(page, "billing-sync", "Delete subscription");
+    await expectText(
+      page.getByRole("dialog"),
+      "would cancel 4 unfinished deliveries, so nothing was changed",
+    );
+    await button(page, "Delete subscription").click();
     await expect.poll(() => rows(page, "Subscriptions").count()).toBe(1);
     await page.goto(`${suite.weir.baseUrl}/console/${PATH}`);
     await expectText(page.getByRole("alert"), "This subscription does not exist.");

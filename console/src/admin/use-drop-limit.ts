@@ -1,6 +1,6 @@
 import { useRef } from "react";
 
-import { dropLimitOf, NO_DROP_LIMIT, type ShownCount } from "#core/deliveries/drop-limit.ts";
+import { dropLimitOf, NO_DROP_LIMIT, type ShownCount } from "#frontend/deliveries/drops.ts";
 import { weirErrorOf } from "#sdk/index.ts";
 
 /**

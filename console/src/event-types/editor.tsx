@@ -4,7 +4,7 @@ import { ListChecks, WandSparkles } from "lucide-react";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
-import { type DropCount } from "#core/deliveries/drop-limit.ts";
+import { type DropCount } from "#frontend/deliveries/drops.ts";
 import { EventTypeSchema } from "#gen/weir/v1/event_type_pb.ts";
 import { type CheckEventsResponse, type EventType } from "#sdk/event-types.ts";
 import { api } from "../admin/clients.ts";

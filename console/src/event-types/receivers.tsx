@@ -2,7 +2,7 @@ import { useQuery } from "@tanstack/react-query";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { mayUseType } from "#frontend/event-types/used-paths.ts";
-import { type DropCount } from "#core/deliveries/drop-limit.ts";
+import { type DropCount } from "#frontend/deliveries/drops.ts";
 import { countCancelled, describeVisibilityChange } from "#frontend/event-types/visibility.ts";
 import { type EventType } from "#sdk/event-types.ts";
 import { api } from "../admin/clients.ts";

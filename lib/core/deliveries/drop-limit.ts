@@ -11,14 +11,3 @@ export interface DropCount {
   readonly count: number;
   readonly isCapped: boolean;
 }
-
-/** A count that a user was shown. A subscription's health has it as a bigint. */
-export interface ShownCount {
-  readonly count: number | bigint;
-  readonly isCapped: boolean;
-}
-
-/** The limit that holds a call to the plan that a user has confirmed. A plan with too many to count has no limit. */
-export function dropLimitOf({ count, isCapped }: ShownCount): number {
-  return isCapped || count > MAX_COUNTED_DROPS ? NO_DROP_LIMIT : Number(count);
-}

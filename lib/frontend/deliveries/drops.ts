@@ -1,5 +1,18 @@
-import { type DropCount } from "#core/deliveries/drop-limit.ts";
+import { type DropCount, MAX_COUNTED_DROPS, NO_DROP_LIMIT } from "#core/deliveries/drop-limit.ts";
 import { plural } from "../amounts.ts";
+
+export { type DropCount, NO_DROP_LIMIT };
+
+/** A count that a user was shown. A subscription's health has it as a bigint. */
+export interface ShownCount {
+  readonly count: number | bigint;
+  readonly isCapped: boolean;
+}
+
+/** The limit that holds a call to the plan that a user has confirmed. A plan with too many to count has no limit. */
+export function dropLimitOf({ count, isCapped }: ShownCount): number {
+  return isCapped || count > MAX_COUNTED_DROPS ? NO_DROP_LIMIT : Number(count);
+}
 
 /** A count in words, such as "3 unfinished deliveries". */
 export function describeDropCount({ count, isCapped }: DropCount): string {

@@ -91,6 +91,7 @@ export const ages: Kind = {
       await api.subscriptions.updateSubscription({
         subscription: { name, retry: { maxAge: { seconds: 1n } } },
         updateMask: { paths: ["retry.max_age"] },
+        maxDroppedDeliveries: 1,
       });
       await eventually(() => statesOf(api, name)).toEqual({ old: "FAILED" });
     };
