@@ -14,7 +14,8 @@ import { append, DAY_MS, maintain, MONTH, noonOf, openTestDatabase, storedEvents
 async function confirm(db: Database, own: RetentionRule): Promise<string> {
   const said: string[] = [];
   const say = (text: string): void => void said.push(text);
-  await confirmRetention({ db, events: createEventStore(db), own, say, ask: async () => {} });
+  const ownPeriods = { expiryMs: 1, failedMs: 1 };
+  await confirmRetention({ db, events: createEventStore(db), own, ownPeriods, say, ask: async () => {} });
   return said.join("\n");
 }
 

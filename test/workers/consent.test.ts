@@ -6,10 +6,13 @@ import { listPartitions } from "#event-store/postgres/partitions/catalog.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { migrate } from "#event-store/setup.ts";
+import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { readConfirmedPeriods } from "#postgres/retention/confirmed-periods.ts";
 import { adoptRule, confirmRule, readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 
+import { createPeriodConsent } from "../../workers/deliveries/consent.ts";
 import { type Consent, createConsent } from "../../workers/maintain/consent.ts";
 import { startCommand } from "../support/cli/command.ts";
 import { readStatus } from "../support/cli/status.ts";
@@ -63,6 +66,51 @@ test("13d in place of 13mo deletes nothing, and is a problem until the operator 
   await expect.poll(problem, soon).toBeUndefined();
   expect(await confirm()).toMatchObject({ code: 0, stdout: expect.stringContaining("need no consent") });
 }, 120_000);
+
+test("shorter periods for deliveries drop nothing, and are a problem until the operator confirms them", async () => {
+  await using fixture = await startDeliveryFixture({ serve: true });
+  const { weir, clients } = fixture;
+  const queue = await fixture.pull();
+  await queue.publish("waiting", "cancelled");
+  await clients.deliveries.cancelDelivery({ name: (await queue.delivery("cancelled")).name });
+  const problem = async () => (await readStatus(weir)).problems["retention"];
+  const shorter = { WEIR_DELIVERY_EXPIRY: "1s", WEIR_DELIVERY_RETENTION_FAILED: "1s" };
+  const env = { WEIR_DATABASE_URL: weir.databaseUrl, ...shorter };
+  const confirm = (...args: string[]) =>
+    startCommand(["retention", "confirm", ...args], { cwd: tmpdir(), env }).ended;
+
+  await expect
+    .poll(() => queryOnce(weir.databaseUrl, "select from admin.confirmed_delivery_periods"), soon)
+    .toHaveLength(1);
+  await weir.restartServer(shorter);
+  await expect.poll(problem, soon).toMatch(/WEIR_DELIVERY_EXPIRY=1s .* applies WEIR_DELIVERY_EXPIRY=30d /);
+  expect(await confirm()).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/can fail as EXPIRED: 1\.\n.* would be deleted: 1\./),
+  });
+  expect((await confirm("--yes", "--only", "WEIR_DELIVERY_EXPIRY=1s")).code).toBe(1);
+  expect(await queue.deliveries()).toMatchObject([
+    { state: DeliveryState.PENDING },
+    { state: DeliveryState.CANCELLED },
+  ]);
+
+  const only = "WEIR_DELIVERY_EXPIRY=1s WEIR_DELIVERY_RETENTION_FAILED=1s";
+  expect((await confirm("--yes", "--only", only)).code).toBe(0);
+  await expect.poll(() => queue.deliveries(), soon).toEqual([]);
+  await expect.poll(problem, soon).toBeUndefined();
+}, 120_000);
+
+test("periods for deliveries need no consent at first, while there is no delivery, or if they are longer", async () => {
+  await using database = await createTestDatabase();
+  await using db = openDatabase(database.url);
+  for (const days of [30, 2, 60]) {
+    const own = { expiryMs: days * DAY_MS, failedMs: days * DAY_MS };
+    const consent = createPeriodConsent(db, own, silentLogger);
+    expect(await consent.check()).toEqual(own);
+    expect(consent.unconfirmed).toBeUndefined();
+    expect((await readConfirmedPeriods(db))!.periods).toEqual(own);
+  }
+});
 
 describe("a worker's settings", () => {
   async function start(db: Database, own: RetentionRule): Promise<Consent> {

@@ -9,6 +9,7 @@ import { createNoticeTasks } from "../notices/tasks.ts";
 import { createRecoveryTasks } from "../recoveries/tasks.ts";
 import { type Role } from "../role.ts";
 import { createClockCheck } from "./clock-check.ts";
+import { createPeriodConsent } from "./consent.ts";
 import { createHousekeeping, createMaxAgeTask } from "./housekeeping.ts";
 import { createOriginLimiter } from "./origins.ts";
 import { createDeliverRole } from "./role.ts";
@@ -58,10 +59,12 @@ export function deliverFeature(context: WorkerContext): {
     log,
   });
   const backOff = { activity: scheduler, maxMs: UPKEEP_BACK_OFF_MS };
+  const consent = createPeriodConsent(db, settings, log);
   const role = createDeliverRole({
     scheduler,
+    consent,
     tasks: [
-      ...createHousekeeping(db, context.store, settings, destinations.keyring, log, backOff),
+      ...createHousekeeping(db, context.store, settings, consent, destinations.keyring, log, backOff),
       createMaxAgeTask(db, context.store, scheduler, log),
       createExpectationTask(context, db, log, scheduler),
       ...createRecoveryTasks(context, db, log, backOff),

@@ -16,6 +16,7 @@ import { reencryptSecrets, type SecretsKind } from "#postgres/subscriptions/reen
 import { type Logger } from "#runtime/log.ts";
 import { type BackOff, BULK_STEP_MS, createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
 
+import { type PeriodConsent } from "./consent.ts";
 import { type Scheduler } from "./scheduler.ts";
 
 const MINUTE_MS = 60_000;
@@ -30,6 +31,7 @@ export function createHousekeeping(
   db: Database,
   store: EventSource,
   retention: DeliveryRetention,
+  consent: PeriodConsent,
   keyring: Keyring,
   log: Logger,
   backOff: BackOff,
@@ -53,7 +55,8 @@ export function createHousekeeping(
   }
 
   async function retain(signal: AbortSignal): Promise<void> {
-    retainedUpTo = await applyRetention(db, store, retention, signal, retainedUpTo);
+    const inForce = { ...retention, ...(await consent.check()) };
+    retainedUpTo = await applyRetention(db, store, inForce, signal, retainedUpTo);
   }
 
   async function reencryptAll(): Promise<void> {

@@ -3,17 +3,19 @@ import { DELIVERIES_CHANNEL, PULL_PREFIX } from "#postgres/subscriptions/wakeups
 import { type PeriodicTask } from "#runtime/periodic.ts";
 
 import { type Role } from "../role.ts";
+import { type PeriodConsent } from "./consent.ts";
 import { type Scheduler } from "./scheduler.ts";
 
 export interface DeliverRoleOptions {
   readonly scheduler: Scheduler;
+  readonly consent: Pick<PeriodConsent, "unconfirmed">;
   /** Their failures are notes, because deliveries go on without them. */
   readonly tasks: readonly PeriodicTask[];
   readonly notifications: Listener;
 }
 
 /** Sends webhooks. It needs only PostgreSQL, so deliveries go on while Kafka is unavailable. */
-export function createDeliverRole({ scheduler, tasks, notifications }: DeliverRoleOptions): Role {
+export function createDeliverRole({ scheduler, consent, tasks, notifications }: DeliverRoleOptions): Role {
   const listener = notifications.on(DELIVERIES_CHANNEL, (payload) => {
     if (!payload) scheduler.sweep();
     else if (!payload.startsWith(PULL_PREFIX)) scheduler.wake(Number(payload));
@@ -28,6 +30,9 @@ export function createDeliverRole({ scheduler, tasks, notifications }: DeliverRo
     },
     get faults() {
       return [...scheduler.faults, ...tasks.flatMap(({ lastingError }) => lastingError ?? [])];
+    },
+    get unconfirmedRetention() {
+      return consent.unconfirmed;
     },
     get note() {
       const notes = [...scheduler.problems.slice(0, 3), ...tasks.flatMap(({ error }) => error ?? [])];

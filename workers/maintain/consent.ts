@@ -8,6 +8,7 @@ import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { countAffected } from "../retention/affected.ts";
+import { ROLLOUT_MS } from "../retention/rollout.ts";
 
 /** Compares a worker's retention settings with the confirmed rule. */
 export interface Consent {
@@ -28,9 +29,6 @@ export interface ConsentOptions {
   /** The worker's settings. */
   readonly own: RetentionRule;
 }
-
-/** How long a running worker leaves a confirmed rule alone, so that a rollout of that rule has time to replace the worker. */
-const ROLLOUT_MS = 86_400_000;
 
 /** See {@link Consent}. */
 export function createConsent({ db, events, log, own }: ConsentOptions): Consent {

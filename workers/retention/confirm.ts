@@ -1,8 +1,10 @@
 import { formatBytes } from "#core/byte-size.ts";
+import { type DropCount } from "#core/deliveries/drop-limit.ts";
 import { joinFilters } from "#core/filter/conjuncts.ts";
 import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { listShortenings, type Shortening } from "#core/retention/consent.ts";
+import { type DeliveryPeriods, formatPeriods, hasShorterPeriod } from "#core/retention/delivery-periods.ts";
 import { type RetentionRule } from "#core/retention/rule.ts";
 import { covers, filterOfPattern } from "#core/retention/sources.ts";
 import { describeAge, describeRule, formatSettings } from "#core/retention/wording.ts";
@@ -10,6 +12,8 @@ import { subtractAge } from "#core/store/age.ts";
 import { periodOfSize } from "#core/store/periods.ts";
 import { type EventReader } from "#core/store/store.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { countUnsuccessfulOlderThan, countWaitingLongerThan } from "#postgres/deliveries/drop-counts.ts";
+import { readConfirmedPeriods, savePeriods } from "#postgres/retention/confirmed-periods.ts";
 import { confirmRule, readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
 import { hasExpiredWhole, listShortParts, type ShortPart } from "#postgres/retention/short-parts.ts";
 import { loadConfig } from "#runtime/config.ts";
@@ -25,6 +29,8 @@ export interface Confirmation {
   readonly events: Events;
   /** The settings to confirm. */
   readonly own: RetentionRule;
+  /** The settings for deliveries to confirm. */
+  readonly ownPeriods: DeliveryPeriods;
   /** If given, the only settings that may be confirmed, as words of the form NAME=VALUE. */
   readonly only?: string | undefined;
   readonly say: (text: string) => void;
@@ -39,31 +45,76 @@ const MAX_COUNTED = 10_000_000;
  *
  * @throws OperatorError if they need consent and were not confirmed.
  */
-export async function confirmRetention({ db, events, own, only, say, ask }: Confirmation): Promise<void> {
+export async function confirmRetention(confirmation: Confirmation): Promise<void> {
+  const { say, only, ask } = confirmation;
+  const changes = [await showEventChange(confirmation), await showDeliveryChange(confirmation)].filter(
+    (change) => change !== undefined,
+  );
+  if (changes.length === 0)
+    return say(
+      "\nThese settings need no consent. If the workers have others, run this again with the workers' settings.",
+    );
+  if (only !== undefined && !changes.every((change) => change.isIn(parseSettings(only))))
+    throw new OperatorError(
+      `Nothing was changed, because these are not the settings that --only allows: ${only}`,
+    );
+  await ask("Confirm these settings?");
+  for (const change of changes) await change.save();
+  say(
+    "\nConfirmed. Workers that have these settings apply them within a minute. Restart any others with them within a day.",
+  );
+}
+
+/** Settings that need consent. */
+interface Change {
+  /** Whether these settings have the same values. */
+  isIn(settings: ReturnType<typeof parseSettings>): boolean;
+  save(): Promise<void>;
+}
+
+async function showEventChange({ db, events, own, say }: Confirmation): Promise<Change | undefined> {
   const settings = formatSettings(own);
   const confirmed = (await readConfirmedRule(db))?.rule ?? own;
   say(`Settings: ${settings || "no retention"}`);
   say(`With these settings, Weir ${describeRule(own)}.`);
   const shortenings = listShortenings(confirmed, own, new Date());
-  if (shortenings.length === 0)
-    return say(
-      "\nThese settings need no consent. If the workers have others, run this again with the workers' settings.",
-    );
+  if (shortenings.length === 0) return undefined;
   say(`With the confirmed settings, it ${describeRule(confirmed)}.\n`);
   for (const shortening of shortenings) {
     const { pattern } = shortening;
     if (pattern === undefined) say(await describeLongEffect(events, shortening));
     else say(await describeShortEffect(db, events, shortening, pattern));
   }
-  if (only !== undefined && formatSettings(parseSettings(only)) !== settings)
-    throw new OperatorError(
-      `Nothing was changed, because these are not the settings that --only allows: ${only}`,
-    );
-  await ask("Confirm these settings?");
-  await confirmRule(db, own);
-  say(
-    "\nConfirmed. Workers that have these settings apply them now. Restart any others with them within a day.",
-  );
+  return {
+    isIn: ({ maintenance }) => formatSettings(maintenance.retention) === settings,
+    save: () => confirmRule(db, own),
+  };
+}
+
+async function showDeliveryChange({ db, ownPeriods: own, say }: Confirmation): Promise<Change | undefined> {
+  const confirmed = (await readConfirmedPeriods(db))?.periods ?? own;
+  if (!hasShorterPeriod(own, confirmed)) return undefined;
+  say(`\nSettings for deliveries: ${formatPeriods(own)}`);
+  say(`Confirmed so far: ${formatPeriods(confirmed)}`);
+  if (own.expiryMs < confirmed.expiryMs) {
+    const waiting = formatDropCount(await countWaitingLongerThan(db, own.expiryMs));
+    say(`Unfinished deliveries that have waited that long already, and can fail as EXPIRED: ${waiting}.`);
+  }
+  if (own.failedMs < confirmed.failedMs) {
+    const ended = formatDropCount(await countUnsuccessfulOlderThan(db, own.failedMs));
+    say(`Failed and cancelled deliveries that are that old already, and would be deleted: ${ended}.`);
+  }
+  return {
+    isIn: ({ delivery }) => formatPeriods(delivery) === formatPeriods(own),
+    async save() {
+      if (await savePeriods(db, own, confirmed)) return;
+      throw new OperatorError("The confirmed settings for deliveries have just changed. Run this again.");
+    },
+  };
+}
+
+function formatDropCount({ count, isCapped }: DropCount): string {
+  return `${isCapped ? "more than " : ""}${count.toLocaleString("en")}`;
 }
 
 async function describeLongEffect(events: Events, shortening: Shortening): Promise<string> {
@@ -111,9 +162,9 @@ async function describeAmount(events: Events, shortening: Shortening, among?: Fi
 }
 
 /** @throws ConfigError if the settings are invalid. */
-function parseSettings(text: string): RetentionRule {
+function parseSettings(text: string) {
   const env = Object.fromEntries(
     Array.from(text.matchAll(/(\w+)=(\S*)/g), ([, name, value]) => [name!, value]),
   );
-  return loadConfig(["maintenance"], env).maintenance.retention;
+  return loadConfig(["maintenance", "delivery"], env);
 }

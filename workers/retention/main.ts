@@ -19,7 +19,7 @@ const STATEMENT_TIMEOUT_MS = 30_000;
 
 async function run(): Promise<void> {
   const { values } = parseArgs({ options: { yes: { type: "boolean" }, only: { type: "string" } } });
-  const config = loadConfig(["database", "opensearch", "maintenance"]);
+  const config = loadConfig(["database", "opensearch", "maintenance", "delivery"]);
   for (const warning of unknownVariables()) process.stderr.write(`${warning}\n`);
   await using db = createDatabase({
     ...config.database,
@@ -40,6 +40,7 @@ async function run(): Promise<void> {
     db,
     events: provider.storeOn(db),
     own: config.maintenance.retention,
+    ownPeriods: config.delivery,
     only: values.only,
     say: (text) => void process.stdout.write(`${text}\n`),
     ask: values.yes === true ? () => Promise.resolve() : requireYes,

@@ -1,4 +1,5 @@
 import { type DeliveryState, TYPE_NOT_PUBLIC } from "#core/deliveries/delivery.ts";
+import { type DeliveryPeriods } from "#core/retention/delivery-periods.ts";
 
 import {
   and,
@@ -43,13 +44,9 @@ import { finish, QUEUED_DELIVERY } from "./transitions.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 
 /** How long deliveries are kept, in milliseconds. */
-export interface DeliveryRetention {
-  /** A delivery fails as EXPIRED after this long in the backlog. */
-  readonly expiryMs: number;
+export interface DeliveryRetention extends DeliveryPeriods {
   /** Also applies to coalesced deliveries. */
   readonly deliveredMs: number;
-  /** Also applies to cancelled deliveries. */
-  readonly failedMs: number;
 }
 
 const BATCH = 1_000;

@@ -1,7 +1,8 @@
 import { type DropCount, MAX_COUNTED_DROPS } from "#core/deliveries/drop-limit.ts";
 
 import { type Database } from "../db/pool.ts";
-import { firstUnfinished } from "../subscriptions/backlog.ts";
+import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
+import { firstUnfinished, ITS_DELIVERIES, oldestUnfinished } from "../subscriptions/backlog.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 
 const LIMIT = MAX_COUNTED_DROPS + 1;
@@ -47,4 +48,25 @@ export async function countNewlyTooOld(
   if (maxAgeMs === undefined || maxAgeMs >= (retry.maxAgeMs ?? Infinity))
     return { count: 0, isCapped: false };
   return countRows(db, BETWEEN_AGES, [key, maxAgeMs, retry.maxAgeMs ?? null]);
+}
+
+const CUTOFF = "now() - $1::float8 * interval '1 ms'";
+
+const WAITING_LONGER = `
+select from delivery.subscription, lateral ${oldestUnfinished(CUTOFF, LIMIT)}
+where not ${EXPECTS_FOLLOW_UPS} and delivery.queued_at < ${CUTOFF}`;
+
+/** Counts the deliveries that can expire and have been unfinished for longer than this, even behind a scheduled one. */
+export function countWaitingLongerThan(db: Database, ms: number): Promise<DropCount> {
+  return countRows(db, WAITING_LONGER, [ms]);
+}
+
+const UNSUCCESSFUL_OLDER = `
+select from delivery.subscription, lateral (
+  select from ${ITS_DELIVERIES} and delivery.state in ('FAILED', 'CANCELLED')
+    and delivery.created_at < ${CUTOFF} and delivery.finished_at < ${CUTOFF} limit ${LIMIT}) as old`;
+
+/** Counts the deliveries that failed or were cancelled longer ago than this. */
+export function countUnsuccessfulOlderThan(db: Database, ms: number): Promise<DropCount> {
+  return countRows(db, UNSUCCESSFUL_OLDER, [ms]);
 }

@@ -80,7 +80,7 @@ export const DELIVERY = defineGroup({
       default: "30d",
       unit: "duration",
       description:
-        "A delivery that has waited this long fails as EXPIRED. For a scheduled delivery, the time counts from when the delivery is due.",
+        "A delivery that has waited this long fails as EXPIRED. For a scheduled delivery, the time counts from when the delivery is due. A shorter period needs weir retention confirm.",
     },
     deliveredMs: {
       name: "WEIR_DELIVERY_RETENTION",
@@ -94,7 +94,8 @@ export const DELIVERY = defineGroup({
       schema: duration("1s", "3650d"),
       default: "30d",
       unit: "duration",
-      description: "How long failed and cancelled deliveries are kept, and so how long they can be retried.",
+      description:
+        "How long failed and cancelled deliveries are kept, and so how long they can be retried. A shorter period needs weir retention confirm.",
     },
   },
   build: buildWithPool,

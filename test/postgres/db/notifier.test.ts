@@ -41,7 +41,12 @@ test("the scheduler of webhooks is not woken for a pull subscription, whose key 
   onTestFinished(() => stopped.resolve());
   const wake = vi.fn<Scheduler["wake"]>();
   const scheduler = { wake, sweep() {}, run: () => stopped.promise } as Partial<Scheduler> as Scheduler;
-  const role = createDeliverRole({ scheduler, tasks: [], notifications: worker.listener });
+  const role = createDeliverRole({
+    scheduler,
+    consent: { unconfirmed: undefined },
+    tasks: [],
+    notifications: worker.listener,
+  });
   void role.run(new AbortController().signal);
   const heard = await listen(worker, DELIVERIES_CHANNEL);
 

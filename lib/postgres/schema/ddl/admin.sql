@@ -126,6 +126,14 @@ ALTER TABLE admin.audit_entry ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     CACHE 1
 );
 
+CREATE TABLE admin.confirmed_delivery_periods (
+    only_row boolean DEFAULT true NOT NULL,
+    periods jsonb NOT NULL,
+    confirmed_at timestamp with time zone DEFAULT now() NOT NULL,
+    CONSTRAINT confirmed_delivery_periods_only_row_check CHECK (only_row)
+);
+COMMENT ON TABLE admin.confirmed_delivery_periods IS 'How long unfinished and failed deliveries are kept, as an operator has confirmed it or as it needed no consent. Workers apply the longer of each period and their own setting. It has no row until a worker with the deliver role has run.';
+
 CREATE TABLE admin.confirmed_retention (
     only_row boolean DEFAULT true NOT NULL,
     rule jsonb NOT NULL,
@@ -478,6 +486,9 @@ ALTER TABLE ONLY admin.api_key
 ALTER TABLE ONLY admin.audit_entry
     ADD CONSTRAINT audit_entry_pkey PRIMARY KEY (id);
 
+ALTER TABLE ONLY admin.confirmed_delivery_periods
+    ADD CONSTRAINT confirmed_delivery_periods_pkey PRIMARY KEY (only_row);
+
 ALTER TABLE ONLY admin.confirmed_retention
     ADD CONSTRAINT confirmed_retention_pkey PRIMARY KEY (only_row);
 
@@ -543,6 +554,7 @@ COMMENT ON INDEX admin.audit_entry_pkey IS 'Finds an entry to record its result,
 
 CREATE INDEX audit_entry_unchanged_idx ON admin.audit_entry USING btree (unchanged_tenant, id) WHERE (unchanged_tenant IS NOT NULL);
 COMMENT ON INDEX admin.audit_entry_unchanged_idx IS 'Finds the oldest entries of a tenant''s calls that changed nothing, to delete them.';
+COMMENT ON INDEX admin.confirmed_delivery_periods_pkey IS 'Allows only one row.';
 COMMENT ON INDEX admin.confirmed_retention_pkey IS 'Allows only one row.';
 COMMENT ON INDEX admin.cursor_key_pkey IS 'Allows only one row.';
 COMMENT ON INDEX admin.database_size_pkey IS 'Finds today''s row to update it, and reads the recent days in order.';
