@@ -14,6 +14,7 @@ interface Options {
   readonly yes?: true;
   readonly reason?: string;
   readonly expectedCount?: number;
+  readonly cancelDeliveries?: true;
   readonly wait: boolean;
 }
 
@@ -26,6 +27,9 @@ const WHAT_A_FILTER_MISSES =
   "You also need it for the JSON in a form's field payload, as from GitHub, if Weir 0.12 or older stored the event.\n";
 const WHAT_A_TEXT_MISSES =
   "An erased event keeps its source, id, type and tenant, even if they have the text.\n";
+const UNFINISHED_DELIVERIES =
+  "The erasure is refused while those deliveries are unfinished. Let them finish, and retry the failed ones. " +
+  "Or add --cancel-deliveries, and they are never sent.\n";
 
 /** Defines `weir erase`. */
 export function define(command: WeirCommand): void {
@@ -45,9 +49,13 @@ export function define(command: WeirCommand): void {
     .option("--yes", "erase, instead of showing what would be erased")
     .option("--reason <text>", "why, such as a ticket number; it is kept, so do not name the person")
     .option("--expected-count <n>", "the number of matching events, required above 10,000", integer(0))
+    .option(
+      "--cancel-deliveries",
+      "allow the erasure to cancel pending, retrying and failed deliveries for good",
+    )
     .option("--no-wait", "return once the erasure has started");
   handle(command, ERASE_SCOPE, erase, {
-    1: "the expected count is missing or wrong, or the erasure was cancelled",
+    1: "the expected count is missing or wrong, deliveries are unfinished, or the erasure was cancelled",
   });
 }
 
@@ -55,12 +63,14 @@ async function erase(
   { client, options, print }: Context<Options>,
   argument: string | undefined,
 ): Promise<number> {
-  const { yes = false, reason = "", expectedCount } = options;
+  const { yes = false, reason = "", expectedCount, cancelDeliveries = false } = options;
   const response = await client.erasures.startErasure(
     {
       ...(await readSelection(argument, options.containing)),
       reason,
       dryRun: !yes,
+      // Sent even if false, so that a server that would cancel them regardless rejects the request.
+      cancelDeliveries,
       ...(expectedCount !== undefined && { expectedCount: BigInt(expectedCount) }),
     },
     LONG_CALL,
@@ -86,6 +96,8 @@ async function erase(
     process.stderr.write(
       `This is a plan, and nothing was changed. Add ${flags} to erase. That cannot be undone.\n`,
     );
+    if (!cancelDeliveries && erasure.unfinishedDeliveries.some(({ expectation }) => !expectation))
+      process.stderr.write(UNFINISHED_DELIVERIES);
   }
   return erasure.state === ErasureState.CANCELLED ? 1 : 0;
 }

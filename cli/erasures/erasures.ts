@@ -54,7 +54,10 @@ export function define(command: WeirCommand): void {
     exportList,
   );
   handle(
-    add("apply", "Erase everything in an exported list again, such as after a restore")
+    add(
+      "apply",
+      "Erase everything in an exported list again, such as after a restore, and cancel its unfinished deliveries",
+    )
       .argument("<file>", "the output of `weir erasures export`, or - for standard input")
       .option("--yes", "erase, instead of only checking the file")
       .option("--reason <text>", "why, such as the name of the restored backup")

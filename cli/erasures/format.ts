@@ -21,7 +21,10 @@ export function describeErasure(erasure: Erasure): string {
     ["read", erasure.byText && describeReading(erasure)],
     ["events", count(counts?.events)],
     ["dead letters", count(counts?.deadLetters)],
-    ["deliveries", ifAny(counts?.cancelledDeliveries, " cancelled")],
+    [
+      "deliveries",
+      ifAny(counts?.cancelledDeliveries, dryRun ? " unfinished, which erasing would cancel" : " cancelled"),
+    ],
     ["outbox entries", ifAny(counts?.outboxEntries)],
     [
       "not stored yet",
@@ -40,6 +43,8 @@ export function describeErasure(erasure: Erasure): string {
   ]);
   return [
     summary,
+    listNames("Unfinished deliveries:", erasure.unfinishedDeliveries.map(describeDeliveries)),
+    listNames("Cancelled deliveries:", erasure.cancelledDeliveries.map(describeDeliveries)),
     listNames("The first events:", dryRun ? erasure.examples : []),
     listNames(`The first near misses. ${LEFT_ALONE}`, erasure.nearMissExamples),
     listNames(`The first unreadable payloads. ${LEFT_ALONE}`, erasure.unexaminedExamples),
@@ -53,6 +58,11 @@ const LEFT_ALONE = "They are left alone, so check them with weir get:";
 function listNames(heading: string, names: readonly string[]): string {
   const lines = names.map((name) => `  ${withoutControls(name)}\n`).join("");
   return lines && `\n${heading}\n${lines}`;
+}
+
+function describeDeliveries(deliveries: Erasure["cancelledDeliveries"][number]): string {
+  const note = deliveries.expectation ? " (an expectation, which does not stop an erasure)" : "";
+  return `${count(deliveries.count)} of ${deliveries.subscription}${note}`;
 }
 
 function noteOn({ dryRun, counting }: Erasure): string {

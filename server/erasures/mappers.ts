@@ -1,4 +1,5 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
+import { type DeliveryCount, type Unfinished } from "#core/erasures/deliveries.ts";
 import { canonicalName, type ErasedItem } from "#core/erasures/erasure.ts";
 import { type Containing, MIN_TEXT_CHARACTERS } from "#core/erasures/scan.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
@@ -46,8 +47,22 @@ export function parseErasureName(name: string): Result<bigint> {
 }
 
 /** The result of a dry run. */
-export function toDryRunMessage(planned: Planned): ErasureMessage {
-  return { ...toPlannedFields(planned), dryRun: true, state: ErasureState.COMPLETED };
+export function toDryRunMessage(planned: Planned, unfinished?: Unfinished): ErasureMessage {
+  const counts = { ...planned.counts, cancelledDeliveries: unfinished?.total ?? 0 };
+  return {
+    ...toPlannedFields({ ...planned, counts }),
+    dryRun: true,
+    state: ErasureState.COMPLETED,
+    unfinishedDeliveries: toDeliveryCounts(unfinished?.bySubscription),
+  };
+}
+
+function toDeliveryCounts(counts: readonly DeliveryCount[] = []) {
+  return counts.map(({ subscription, count, isExpectation }) => ({
+    subscription,
+    count: BigInt(count),
+    expectation: isExpectation,
+  }));
 }
 
 /** Converts an erasure to its message, which never has the filter or the text. */
@@ -60,13 +75,14 @@ export function toErasureMessage(row: ErasureRow): ErasureMessage {
     waitingFor: row.state === "RUNNING" ? waitOf(row, Date.now()) : (row.waitingFor ?? ""),
     error: row.error ?? "",
     unreachedOutboxes: row.unreachedOutboxes.map(formatOutboxName),
+    cancelledDeliveries: toDeliveryCounts(row.cancelledDeliveries),
     updateTime: fromMicros(row.updatedAt),
     endTime: fromOptionalMicros(row.endedAt),
   };
 }
 
 function countsOf({ scan, counts }: ErasureRow): ErasureRow["counts"] {
-  if (scan?.isDryRun === true) return scan.counted;
+  if (scan?.isDryRun === true) return { ...scan.counted, cancelledDeliveries: scan.unfinished?.total ?? 0 };
   return scan?.isCounting === true ? { examinedEvents: scan.counted.examinedEvents ?? 0 } : counts;
 }
 
@@ -78,6 +94,7 @@ function toScanFields({ scan, state, phase, cursor }: ErasureRow) {
     counting: scan.isCounting && state === "RUNNING",
     scanTime: fromOptionalMicros(phase === "EVENTS" && cursor !== null ? BigInt(cursor[0]!) : null),
     examples: [...scan.examples],
+    unfinishedDeliveries: toDeliveryCounts(scan.isDryRun ? scan.unfinished?.bySubscription : []),
     nearMissExamples: [...(scan.nearMisses ?? [])],
     unexaminedExamples: [...(scan.unexamined ?? [])],
   };

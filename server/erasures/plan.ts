@@ -23,7 +23,8 @@ export type PlanContext = AdminContext<
   "config" | "readDatabase" | "storeOn" | "eventLog" | "persist" | "deadLettersTopic"
 >;
 
-const PAGE_SIZE = 1_000;
+/** How many events a count reads at once. */
+export const PAGE_SIZE = 1_000;
 /** A limit of pages, not of time, so that a dry run and its confirmation count the same. */
 const MAX_KEPT_PAGES = 200;
 
@@ -77,14 +78,13 @@ async function countStored(
     const all = await store.count({ ...query, limit: Number.MAX_SAFE_INTEGER }, signal);
     return { events: all.value - erased, examples };
   } catch (error) {
-    throw (
-      toReadError(
-        error,
-        undefined,
-        `${store.adviceFor(query)} You can erase one range of time after another.`,
-      ) ?? error
-    );
+    throw toCountError(error, store.adviceFor(query));
   }
+}
+
+/** The error for a caller whose matches could not be read, with the store's advice for the query. */
+export function toCountError(error: unknown, advice: string): unknown {
+  return toReadError(error, undefined, `${advice} You can erase one range of time after another.`) ?? error;
 }
 
 /** Counts the dead letters that match. Those that it has no time for count as unexamined. */

@@ -1,6 +1,7 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
 import { conditionsOf } from "#core/filter/tree.ts";
+import { NONE_UNFINISHED } from "#core/erasures/deliveries.ts";
 import { type ErasedItem, type ErasureCounts, MAX_UNCONFIRMED } from "#core/erasures/erasure.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
@@ -18,6 +19,7 @@ import {
 } from "#postgres/erasures/erasures.ts";
 import { listItems } from "#postgres/erasures/list.ts";
 import { countNotStored } from "#postgres/erasures/storing.ts";
+import { hasDeliveringSubscription } from "#postgres/erasures/unfinished.ts";
 
 import { auditOutcome } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
@@ -27,6 +29,7 @@ import { createRequestFields } from "../rpc/fields/fields.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
 import { readPage, rowTokens } from "../rpc/fields/pages.ts";
 import { failedPrecondition } from "../subscriptions/errors.ts";
+import { awaitDeliveries, countUnfinished } from "./deliveries.ts";
 import {
   checkText,
   formatErasureName,
@@ -76,6 +79,34 @@ export function createErasureService(
     return toErasureMessage(row);
   }
 
+  async function startByFilter(request: StartErasureRequest, context: HandlerContext) {
+    const filter = readStart(request);
+    const { query, ranges, events, examples } = await withPermit(context, async (signal) => {
+      const now = Date.now();
+      const logRanges = await confirmedRanges(admin, topic);
+      const sought = { filter, now, topic, ends: endsOf(logRanges) };
+      return { query: sought, ranges: logRanges, ...(await countEvents(server, sought, signal)) };
+    });
+    if (request.dryRun !== false)
+      return withPermit(context, async (signal) => {
+        const counts = {
+          events,
+          ...(await countMatchingDeadLetters(server, query, signal)),
+          ...(await countUnreachable(ranges, signal)),
+        };
+        const unfinished = await countUnfinished(server, query, events, signal);
+        const planned = await plan(request.reason, query.now, counts, context);
+        return { erasure: toDryRunMessage(planned, unfinished), examples };
+      });
+    confirmCount(events, request.expectedCount);
+    if (request.cancelDeliveries !== true) await awaitDeliveries(server, query, events, context);
+    return withPermit(context, async () => {
+      const planned = await plan(request.reason, query.now, {}, context);
+      const erasure = { ...planned, filter: request.filter, endOffsets: toEndOffsets(ranges) };
+      return { erasure: await start(erasure, [], context), examples };
+    });
+  }
+
   /** Reading every event can take hours, so a worker does even the counting. */
   function startByText(request: StartErasureRequest, context: HandlerContext) {
     const containing = readContaining(request);
@@ -85,12 +116,15 @@ export function createErasureService(
       const ranges = await confirmedRanges(admin, topic);
       const counted = isDryRun ? await countUnreachable(ranges, signal) : {};
       const expected = expectedCount !== undefined && { expectedCount: Number(expectedCount) };
+      const checksDeliveries =
+        !isDryRun && request.cancelDeliveries !== true && (await hasDeliveringSubscription(database, signal));
+      const unfinished = isDryRun || checksDeliveries ? NONE_UNFINISHED : undefined;
       const erasure = {
         ...(await plan(reason, now, {}, context)),
         filter: JSON.stringify(containing),
         endOffsets: toEndOffsets(ranges),
-        phase: "EVENTS",
-        scan: { isDryRun, ...expected, isCounting: true, counted, examples: [] },
+        phase: checksDeliveries ? "STORING" : "EVENTS",
+        scan: { isDryRun, ...expected, isCounting: true, counted, unfinished, examples: [] },
       } as const;
       return { erasure: await start(erasure, [], context) };
     });
@@ -112,27 +146,9 @@ export function createErasureService(
 
   return {
     startErasure(request, context) {
-      if (request.containing !== undefined) return startByText(request, context);
-      const filter = readStart(request);
-      return withPermit(context, async (signal) => {
-        const now = Date.now();
-        const ranges = await confirmedRanges(admin, topic);
-        const query = { filter, now, topic, ends: endsOf(ranges) };
-        const { events, examples } = await countEvents(server, query, signal);
-        if (request.dryRun === false) {
-          confirmCount(events, request.expectedCount);
-          const planned = await plan(request.reason, now, {}, context);
-          const erasure = { ...planned, filter: request.filter, endOffsets: toEndOffsets(ranges) };
-          return { erasure: await start(erasure, [], context), examples };
-        }
-        const counts = {
-          events,
-          ...(await countMatchingDeadLetters(server, query, signal)),
-          ...(await countUnreachable(ranges, signal)),
-        };
-        const planned = await plan(request.reason, now, counts, context);
-        return { erasure: toDryRunMessage(planned), examples };
-      });
+      return request.containing === undefined
+        ? startByFilter(request, context)
+        : startByText(request, context);
     },
 
     async getErasure({ name }, context) {

@@ -110,7 +110,8 @@ function effect(
 }
 
 async function erase(filter: string): Promise<void> {
-  const { name } = (await admin.erasures.startErasure({ filter, dryRun: false })).erasure!;
+  const { name } = (await admin.erasures.startErasure({ filter, dryRun: false, cancelDeliveries: true }))
+    .erasure!;
   await expect
     .poll(async () => (await admin.erasures.getErasure({ name })).erasure!.state)
     .toBe(ErasureState.COMPLETED);

@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 
 import { createWeirClient } from "../../sdk/index.ts";
+import { createClients } from "../support/server/clients.ts";
 import { store } from "../support/event-types/fixture.ts";
 import { button, confirm, expectText, goTo, review, rows } from "../support/console/admin.ts";
 import { screenshot, useConsole } from "../support/console/fixture.ts";
@@ -34,6 +35,29 @@ it("erases an event after showing the plan, and then shows it as erased", async 
   await expectText(page, "The payload, subject and extensions were erased");
   await expectText(page, "Erased by alice");
   await review(page, "event-erased");
+});
+
+it("cancels an unfinished delivery only if that is chosen", async () => {
+  const token = await suite.weir.token();
+  await createClients(suite.weir.baseUrl, token).subscriptions.createSubscription({
+    subscriptionId: "payouts",
+    subscription: { filter: "type = com.acme.ordered", destination: { case: "pull", value: {} } },
+  });
+  await store(createWeirClient({ baseUrl: suite.weir.baseUrl, token }), "com.acme.ordered", [{ cents: 100 }]);
+  const page = await suite.open("erasures");
+  await button(page, "Erase events…").click();
+  await page.getByLabel("Filter").fill("type = com.acme.ordered");
+  await button(page, "Review plan").click();
+  await expectText(page, "1 of subscriptions/payouts");
+  await review(page, "erasure-deliveries-plan");
+  await page.getByLabel("Type erase to confirm").fill("erase");
+  const erase = page.getByRole("dialog").getByRole("button", { name: "Erase", exact: true });
+  await erase.click();
+  await page.getByText("Nothing was erased").waitFor();
+  await page.getByLabel("Cancel unfinished deliveries").check();
+  await erase.click();
+  await expectText(page, "These deliveries were cancelled");
+  await expectText(page, "1 of subscriptions/payouts");
 });
 
 it("erases by a text, after a dry run that it follows", async () => {

@@ -154,7 +154,11 @@ it("says that a delivery's event was erased, or is no longer stored", async () =
   await expectText(region(expired, "Attempts"), "No such mailbox");
   await screenshot(expired, "delivery-expired");
 
-  await clients.erasures.startErasure({ filter: 'subject = "order-9"', dryRun: false });
+  await clients.erasures.startErasure({
+    filter: 'subject = "order-9"',
+    dryRun: false,
+    cancelDeliveries: true,
+  });
   await expect
     .poll(async () => (await clients.search.getEvent({ name: "events/%2Fmail:order-9" })).event?.eraseTime, {
       timeout: 60_000,

@@ -100,6 +100,7 @@ beforeAll(async () => {
     filter: `source = "/sources/${long("source", 2)}"`,
     reason: SENTENCE,
     dryRun: false,
+    cancelDeliveries: true,
   });
   await until(async () => (await deadLetters.listDeadLetters({})).deadLetters.length === 1);
   await deadLetters.startRedrive({ dryRun: false });

@@ -415,7 +415,11 @@ describe("the advice on a delivery", () => {
     await queue.publish("failed", "cancelled", "kept");
     await deliveries.cancelDelivery({ name: (await queue.delivery("cancelled")).name });
     await deliveries.rejectDeliveries(await lease(queue));
-    await erasures.startErasure({ filter: `source = "${queue.source}" id != "kept"`, dryRun: false });
+    await erasures.startErasure({
+      filter: `source = "${queue.source}" id != "kept"`,
+      dryRun: false,
+      cancelDeliveries: true,
+    });
     for (const id of ["failed", "cancelled"])
       await expect.poll(() => adviceFor(queue, id, "was erased"), { timeout: 20_000 }).toEqual([]);
 

@@ -55,7 +55,7 @@ test("it waits for storing, survives a crash, and spares later events", async ()
   const send = (id: string) =>
     clients.ingest.createEvent({ event: toMessage(sketch({ source: "/late", id, subject: "dave" })) });
   const start = async (filter: string) =>
-    (await clients.erasures.startErasure({ filter, dryRun: false })).erasure!.name;
+    (await clients.erasures.startErasure({ filter, dryRun: false, cancelDeliveries: true })).erasure!.name;
   const get = async (name: string) => (await clients.erasures.getErasure({ name })).erasure!;
   await send("stored");
   await expect.poll(() => getEvent("/late", "stored")).toBeDefined();
@@ -101,7 +101,10 @@ test("a full-text term selects nothing for erasure, and may narrow an erasure by
       const { code, stderr } = await weir("erase", filter, ...flags);
       expect([code, stderr]).toEqual([2, expect.stringMatching(/Name the field.*--containing/)]);
     }
-  expect((await weir("erase", '"example"', "--containing", "ann@example.com", "--yes")).code).toBe(0);
+  expect(
+    (await weir("erase", '"example"', "--containing", "ann@example.com", "--yes", "--cancel-deliveries"))
+      .code,
+  ).toBe(0);
   expect((await getEvent(pull.source, "ann")).eraseTime).toBeDefined();
   expect(textOf(await getEvent(pull.source, "jo"))).toContain("jo.ann@example.com");
 });
@@ -173,7 +176,7 @@ test("the list is honoured when events are stored anew, and can be exported and 
   const planned = await weir("erase", "subject = carol");
   expect(planned).toMatchObject({ code: 0, stdout: expect.stringMatching(/^events +2$/m) as string });
   expect((await getEvent(pull.source, "lost")).eraseTime).toBeUndefined();
-  const done = await weir("erase", "subject = carol", "--yes");
+  const done = await weir("erase", "subject = carol", "--yes", "--cancel-deliveries");
   expect(done).toMatchObject({ code: 0, stdout: expect.stringMatching(/^state +completed$/m) as string });
   const { eraseTime } = await getEvent(pull.source, "lost");
 

@@ -158,7 +158,7 @@ describe("a marker that is erased", () => {
 
   test("the dry run and the result count the same, and say what is left", () => {
     const counts = { events: 7n, deadLetters: 2n, unexaminedDeadLetters: 1n, unstoredRecords: 0n };
-    expect(plan).toMatchObject({ name: "", dryRun: true, counts });
+    expect(plan).toMatchObject({ name: "", dryRun: true, counts: { ...counts, cancelledDeliveries: 5n } });
     expect(erasure).toMatchObject({
       counts: { ...counts, cancelledDeliveries: 5n, outboxEntries: 1n },
       reason: "request 7",

@@ -123,7 +123,7 @@ test("an installation moves from PostgreSQL to Kafka, and stays whole", { timeou
   // Every problem is listed with its remedy.
   expect(await cli(before, "consumers", "pause", group)).toMatchObject({ code: 0 });
   await appendPoison(oldLog, "late");
-  const erasure = { filter: 'id = "erased-before"', dryRun: false, reason: "test" };
+  const erasure = { filter: 'id = "erased-before"', dryRun: false, cancelDeliveries: true, reason: "test" };
   await before.clients.erasures.startErasure(erasure);
   const used = await broker.topic(1);
   await publish({ brokers, topic: used }, [{ value: Buffer.from("another's") }]);

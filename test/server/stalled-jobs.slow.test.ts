@@ -12,7 +12,7 @@ test("an erasure, a redrive and a recovery say why they make no progress", async
   await using fixture = await startDeliveryFixture({ workers: false });
   const { weir, clients } = fixture;
   const { name: subscription } = await fixture.pull();
-  await clients.erasures.startErasure({ filter: "id = 1", dryRun: false });
+  await clients.erasures.startErasure({ filter: "id = 1", dryRun: false, cancelDeliveries: true });
   await clients.deadLetters.startRedrive({ dryRun: false });
   await clients.deliveries.recoverDeliveries({
     subscription,

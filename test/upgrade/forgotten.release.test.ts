@@ -113,7 +113,12 @@ it.runIf(hasHistory()).each(UNAWARE.slice(1))(
     const { deliveries, erasures } = current.clients;
     const everything = { mode: RecoveryMode.MISSING, since: { seconds: 1n }, dryRun: false };
     const { recovery } = await deliveries.recoverDeliveries({ subscription: hook.name, ...everything });
-    await erasures.startErasure({ filter: "id = other", reason: "test", dryRun: false });
+    await erasures.startErasure({
+      filter: "id = other",
+      reason: "test",
+      dryRun: false,
+      cancelDeliveries: true,
+    });
     const worker = await old.weir.startWorker({ WEIR_WORKER_ROLES: "deliver,maintain" });
     await untilRejected(worker, "due deliveries");
     await expect

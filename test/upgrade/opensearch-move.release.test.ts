@@ -59,7 +59,9 @@ async function count(table: string): Promise<number> {
 
 /** Starts an erasure, and returns its name once it waits for a command. */
 async function eraseUntil(clients: Clients, filter: string, command: string): Promise<string> {
-  const { name } = (await clients.erasures.startErasure({ filter, reason: "test", dryRun: false })).erasure!;
+  const { name } = (
+    await clients.erasures.startErasure({ filter, reason: "test", dryRun: false, cancelDeliveries: true })
+  ).erasure!;
   await expect
     .poll(async () => (await clients.erasures.getErasure({ name })).erasure!.waitingFor)
     .toContain(command);

@@ -1,4 +1,5 @@
 import { parseDeadLetterName } from "#core/dead-letters/name.ts";
+import { sumBySubscription, totalOf } from "#core/erasures/deliveries.ts";
 import { type ErasureCounts } from "#core/erasures/erasure.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { type ErasedKey } from "#core/store/writer.ts";
@@ -38,12 +39,22 @@ export async function eraseListed(options: ErasureOptions, erasure: ClaimedErasu
     await transaction(db, (tx) => store.erase(tx, keys));
     await transaction(db, (tx) => deleteKeptEvents(tx, keys));
   }
-  const cancelledDeliveries = await eraseDeliveries(db, keys);
+  const cancelled = await eraseDeliveries(db, keys);
   const { outboxEntries, unreachedOutboxes } = await eraseFromOutboxes(options, erasure, keys, letters);
   await saveProgress(db, erasure, async (tx) => {
     const deadLetters = await eraseDeadLetters(tx, [...letters, ...ofEvents]);
-    const counts = addCounts(erasure.counts, { cancelledDeliveries, outboxEntries, deadLetters });
-    return { ...JUST_ERASED, erasedItem: items.at(-1)?.id ?? erasure.lastItem, counts, unreachedOutboxes };
+    const counts = addCounts(erasure.counts, {
+      cancelledDeliveries: totalOf(cancelled),
+      outboxEntries,
+      deadLetters,
+    });
+    return {
+      ...JUST_ERASED,
+      erasedItem: items.at(-1)?.id ?? erasure.lastItem,
+      counts,
+      unreachedOutboxes,
+      cancelledDeliveries: sumBySubscription([...erasure.cancelledDeliveries, ...cancelled]),
+    };
   });
 }
 

@@ -14,7 +14,7 @@ import { endsOf, queryOf } from "#postgres/erasures/running.ts";
 import { countNotStored } from "#postgres/erasures/storing.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
-import { addToScan, afterCounting } from "./count.ts";
+import { addToScan, afterCounting, checkDeliveries } from "./count.ts";
 import { addCounts, eraseListed } from "./erase.ts";
 import { type Find, findDeadLetters, findEvents, findKeptEvents, scanEvents } from "./find.ts";
 import { type ErasureOptions } from "./options.ts";
@@ -32,6 +32,8 @@ import { type ErasureOptions } from "./options.ts";
 // Storing lists matches too (`withholdErased`), also while a step is under way.
 //
 // An erasure by text first goes from EVENTS to DEAD_LETTERS only to count, and lists nothing. Its dry run ends there.
+// Unless it may cancel deliveries, it waits in STORING before it counts, and in DELIVERIES afterwards. Until then it holds
+// nothing back, so it can still be refused. For an erasure by filter, the server does that check before the start.
 
 /** If storing takes longer than this, what is stored already is erased meanwhile. */
 const PATIENCE_MS = 5_000;
@@ -53,6 +55,8 @@ export async function takeStep(options: ErasureOptions, erasure: ClaimedErasure)
       return search(options, erasure, findKeptEvents, "DEAD_LETTERS");
     case "DEAD_LETTERS":
       return search(options, erasure, findDeadLetters, erasure.isLastPass ? "ENDING" : "STORING");
+    case "DELIVERIES":
+      return awaitDeliveries(options, erasure);
     case "ENDING":
       return complete(options, erasure);
   }
@@ -66,6 +70,12 @@ async function complete(options: ErasureOptions, erasure: ClaimedErasure): Promi
   const { detached } = await options.store.usage();
   const counts = { ...erasure.counts, detachedPartitions: detached.count };
   return advance(options, erasure, { ...ended("COMPLETED"), counts });
+}
+
+async function awaitDeliveries(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
+  const changes = await checkDeliveries(options.db, erasure);
+  if (changes !== undefined) return advance(options, erasure, changes);
+  return wait(options, erasure, { waitingFor: "Matching events have deliveries that are not finished yet." });
 }
 
 async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
@@ -83,8 +93,10 @@ async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): P
     });
   const counts = { ...erasure.counts, ...(await countNotStored(db, options, ranges, endsOf(erasure))) };
   const isLastPass = counts.unstoredRecords === 0;
+  const isCounting = erasure.scan?.isCounting === true;
   // The count is absent until the first pass has begun.
   const isOverdue =
+    !isCounting &&
     erasure.counts.unexaminedDeadLetters === undefined &&
     Date.now() - Number(erasure.startedAt / 1_000n) > PATIENCE_MS;
   if (!isLastPass && (erasure.filter === null || !isOverdue)) {
@@ -93,6 +105,7 @@ async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): P
       `If their number does not fall, see ${weirCommand("status")}.`;
     return wait(options, erasure, { counts, waitingFor });
   }
+  if (isCounting) return advance(options, erasure, { phase: "EVENTS", counts });
   return advance(options, erasure, {
     phase: erasure.filter === null ? "ENDING" : "EVENTS",
     isLastPass,
@@ -116,7 +129,7 @@ async function search(
   const { items, counts, next } = found;
   const position = { phase: next === undefined ? nextPhase : erasure.phase, cursor: next ?? null };
   if (erasure.scan?.isCounting === true) {
-    const scan = addToScan(erasure.scan, erasure.phase, found);
+    const scan = await addToScan(options.db, erasure.scan, erasure.phase, found);
     return advance(
       options,
       erasure,

@@ -8,7 +8,7 @@ import { EventName } from "../admin/values.tsx";
 import { setParams } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { TextField } from "../ui/forms/fields.tsx";
+import { Checkbox, TextField } from "../ui/forms/fields.tsx";
 import { FormError } from "../ui/forms/form-error.tsx";
 import { DryRunDialog, useErasure } from "./progress.tsx";
 import { ErasureSummary } from "./summary.tsx";
@@ -23,6 +23,7 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
   const [text, setText] = useState("");
   const [reason, setReason] = useState("");
   const [isReviewing, setReviewing] = useState(false);
+  const [cancelDeliveries, setCancelDeliveries] = useState(false);
   const isByText = text.trim() !== "";
   const request = { ...(isByText ? { containing: { text, filter } } : { filter }), reason };
   const job = useMutation({
@@ -37,7 +38,12 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
         title={TITLE}
         description="Removes the payload, subject and extensions of every matching event. Its source, id, type and time stay."
         problem={isByText || filter.trim() !== "" ? undefined : "Enter a text or a filter."}
-        onReview={() => (isByText ? job.isPending || job.mutate() : setReviewing(true))}
+        onReview={() => {
+          // Consent holds only for the plan with which it was given.
+          setCancelDeliveries(false);
+          if (!isByText) setReviewing(true);
+          else if (!job.isPending) job.mutate();
+        }}
         onClose={onClose}
       >
         <TextField
@@ -81,7 +87,7 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
   return (
     <ConfirmDialog
       title={TITLE}
-      description="This cannot be undone. Deliveries of these events that are waiting or have failed are cancelled."
+      description="This cannot be undone. While these events have deliveries that are pending, retrying or failed, nothing is erased unless you choose to cancel them."
       plan={async () =>
         dryRun === undefined
           ? api.erasures.startErasure({ ...request, dryRun: true })
@@ -99,6 +105,7 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
         const { erasure } = await api.erasures.startErasure({
           ...request,
           dryRun: false,
+          cancelDeliveries,
           ...confirmation,
         });
         setParams({ name: erasure!.name });
@@ -109,6 +116,11 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
       {({ erasure, examples }) => (
         <>
           <ErasureSummary erasure={erasure!} />
+          <Checkbox
+            label="Cancel unfinished deliveries, so that they are never sent"
+            checked={cancelDeliveries}
+            onChange={setCancelDeliveries}
+          />
           {!isByText && (
             <Notice>
               A filter is exact. It can miss another letter case, another field, a member's name, a URL

@@ -1,4 +1,4 @@
-import { type Erasure, ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
+import { type Erasure, ErasureState, type SubscriptionDeliveries } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { Count, EventLink, labelOf } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
 import { Details } from "../ui/details.tsx";
@@ -24,7 +24,10 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
           ["Read back to", scanTime && <Time value={scanTime} />],
           ["Events", <Count value={counts?.events} />],
           ["Dead letters", <Count value={counts?.deadLetters} />],
-          ["Cancelled deliveries", dryRun ? undefined : <Count value={counts?.cancelledDeliveries} />],
+          [
+            dryRun ? "Unfinished deliveries" : "Cancelled deliveries",
+            <Count value={counts?.cancelledDeliveries} />,
+          ],
           ["Outbox entries", dryRun ? undefined : <Count value={counts?.outboxEntries} />],
           ["The event log's copy expires", kafkaExpireTime ? <Time value={kafkaExpireTime} /> : "Never"],
           [
@@ -35,6 +38,11 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
           ],
         ]}
       />
+      <Deliveries
+        heading="Erasing would cancel these deliveries for good:"
+        counts={erasure.unfinishedDeliveries}
+      />
+      <Deliveries heading="These deliveries were cancelled:" counts={erasure.cancelledDeliveries} />
       {Boolean(counts?.unstoredRecords) && (
         <Notice>
           Not stored yet: {plural(counts!.unstoredRecords, "record")}, among which more events may match.
@@ -56,6 +64,27 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
         <Notice tone="warning">Not reached: {unreachedOutboxes.join(", ")}.</Notice>
       )}
     </>
+  );
+}
+
+function Deliveries({
+  heading,
+  counts,
+}: {
+  readonly heading: string;
+  readonly counts: readonly SubscriptionDeliveries[];
+}) {
+  if (counts.length === 0) return null;
+  return (
+    <Notice tone="warning">
+      {heading}
+      {counts.map(({ subscription, count, expectation }) => (
+        <div key={subscription}>
+          <Count value={count} /> of {subscription}
+          {expectation && " (an expectation, which does not stop an erasure)"}
+        </div>
+      ))}
+    </Notice>
   );
 }
 

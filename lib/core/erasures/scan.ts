@@ -1,3 +1,4 @@
+import { type Unfinished } from "./deliveries.ts";
 import { type ErasureCounts } from "./erasure.ts";
 
 /** A shorter text would match too much by accident. */
@@ -18,6 +19,11 @@ export interface Scan {
   readonly isCounting: boolean;
   /** What counting has found. It is apart from the erasure's counts, which say what was erased. */
   readonly counted: ErasureCounts;
+  /**
+   * The unfinished deliveries of what it has counted. A dry run reports them, and any other erasure starts only if they finish.
+   * Absent if it may cancel them.
+   */
+  readonly unfinished?: Unfinished | undefined;
   /** The names of the first events that it counted. */
   readonly examples: readonly string[];
   /** Likewise for those that it leaves alone, although they may be meant. */

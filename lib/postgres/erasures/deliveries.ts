@@ -1,5 +1,8 @@
 import { EVENT_ERASED } from "#core/deliveries/delivery.ts";
+import { type DeliveryCount } from "#core/erasures/deliveries.ts";
 import { type FullKey } from "#core/store/writer.ts";
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { isExpectation } from "#core/subscriptions/subscription.ts";
 
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { and, inArray, sql } from "../db/drizzle.ts";
@@ -31,9 +34,12 @@ select count(*)::int as failed from delivery.delivery where id = any($1::int8[])
 
 /**
  * Cancels the waiting and failed deliveries of these events, and removes from all their deliveries what was derived from the
- * events or written by receivers. Each subscription has a transaction of its own. Returns how many it cancelled.
+ * events or written by receivers. Each subscription has a transaction of its own. Returns how many it cancelled in each.
  */
-export async function eraseDeliveries(db: Database, keys: readonly FullKey[]): Promise<number> {
+export async function eraseDeliveries(
+  db: Database,
+  keys: readonly FullKey[],
+): Promise<readonly DeliveryCount[]> {
   const times = keys.map(({ occurredAt }) => occurredAt);
   const { rows } = await db.pool.query<{ subscription: number; ids: string[] }>({
     text: FIND,
@@ -42,17 +48,18 @@ export async function eraseDeliveries(db: Database, keys: readonly FullKey[]): P
       keys.map(({ source, eventId: id }) => eventHash({ source, id })),
     ],
   });
-  let cancelled = 0;
+  const cancelled: DeliveryCount[] = [];
   for (const { subscription, ids } of rows) {
-    const count = (await withQueue(db, subscription, (locked) => clear(locked, ids.map(BigInt)))) ?? 0;
+    const cleared = await withQueue(db, subscription, (locked) => clear(locked, ids.map(BigInt)));
+    if (cleared === undefined || cleared.count === 0) continue;
     // The next delivery of an order key may have become due.
-    if (count > 0) wakeQueues(db, [subscription]);
-    cancelled += count;
+    wakeQueues(db, [subscription]);
+    cancelled.push(cleared);
   }
   return cancelled;
 }
 
-async function clear(locked: LockedQueue, ids: readonly bigint[]): Promise<number> {
+async function clear(locked: LockedQueue, ids: readonly bigint[]): Promise<DeliveryCount> {
   const { tx, subscription } = locked;
   const unfinished = await orm(tx)
     .select(QUEUED_DELIVERY)
@@ -64,5 +71,9 @@ async function clear(locked: LockedQueue, ids: readonly bigint[]): Promise<numbe
     text: CLEAR,
     values: [ids, subscription.key, isPull],
   });
-  return cancelled + rows[0]!.failed;
+  return {
+    subscription: formatSubscriptionName(subscription.id),
+    count: cancelled + rows[0]!.failed,
+    isExpectation: isExpectation(subscription.destination),
+  };
 }

@@ -15,6 +15,8 @@ export type ErasureRow = typeof erasures.$inferSelect;
 export interface ClaimedErasure extends ErasureRow {
   /** Every process has had time to notice its last progress. */
   readonly isNoticed: boolean;
+  /** The time since its last progress, by the database's clock. */
+  readonly idleMs: number;
 }
 
 /** What a step changes in its erasure. */

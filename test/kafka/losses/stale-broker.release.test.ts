@@ -196,7 +196,7 @@ test("an erasure and a cancellation do not take a stale leader's end for the end
   await cluster.untilReplaced(stale, weir.topic);
   await publish(3);
   await expect.poll(plan, slowly).toEqual({ unstored: 3n, incomplete: false });
-  const { name } = (await erasures.startErasure({ filter, dryRun: false })).erasure!;
+  const { name } = (await erasures.startErasure({ filter, dryRun: false, cancelDeliveries: true })).erasure!;
   const progress = async () => (await erasures.getErasure({ name })).erasure!;
   {
     // The stale leader's log ends after the first two events.

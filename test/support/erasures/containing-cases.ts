@@ -36,13 +36,13 @@ const ABOUT_OTHERS: Readonly<Record<string, Case>> = {
   compressed: ["application/gzip", Buffer.from([0x1f, 0x8b, 8, 0, 0xff])],
 };
 
-/** Starts an erasure by text, or its dry run, and returns it once it has completed. */
+/** Starts an erasure by text that may cancel deliveries, or its dry run, and returns it once it has completed. */
 export async function eraseContaining(
   clients: Clients,
   containing: { readonly text: string; readonly filter?: string },
   dryRun = false,
 ): Promise<Erasure> {
-  const { erasure } = await clients.erasures.startErasure({ containing, dryRun });
+  const { erasure } = await clients.erasures.startErasure({ containing, dryRun, cancelDeliveries: true });
   return untilCompleted(clients, erasure!.name);
 }
 

@@ -21,9 +21,14 @@ export async function untilCompleted({ erasures }: Clients, name: string): Promi
   return get();
 }
 
-/** Erases what a filter matches, and returns the completed erasure. */
+/** Erases what a filter matches, even if that cancels deliveries, and returns the completed erasure. */
 export async function erase(clients: Clients, filter: string): Promise<Erasure> {
-  const { erasure } = await clients.erasures.startErasure({ filter, reason: "request 7", dryRun: false });
+  const { erasure } = await clients.erasures.startErasure({
+    filter,
+    reason: "request 7",
+    dryRun: false,
+    cancelDeliveries: true,
+  });
   return untilCompleted(clients, erasure!.name);
 }
 

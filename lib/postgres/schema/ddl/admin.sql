@@ -64,6 +64,13 @@ begin
 end $$;
 COMMENT ON FUNCTION admin.renew_mark() IS 'Gives admin.mark a new oid, and returns that oid.';
 
+CREATE FUNCTION admin.skip_row() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  return null;
+end $$;
+
 CREATE FUNCTION admin.use_event_log(wanted text) RETURNS text
     LANGUAGE plpgsql
     AS $$
@@ -210,6 +217,7 @@ CREATE TABLE admin.erasure (
     epoch bigint DEFAULT 0 NOT NULL,
     lease_until timestamp with time zone,
     scan jsonb,
+    cancelled_deliveries jsonb DEFAULT '[]'::jsonb NOT NULL,
     CONSTRAINT erasure_state_check CHECK ((state = ANY (ARRAY['RUNNING'::text, 'COMPLETED'::text, 'CANCELLED'::text])))
 )
 WITH (fillfactor='50');
@@ -221,6 +229,7 @@ COMMENT ON COLUMN admin.erasure.last_item IS 'The id of its last row in admin.er
 COMMENT ON COLUMN admin.erasure.outboxes IS 'The ids of the outboxes that the server knew.';
 COMMENT ON COLUMN admin.erasure.erased_at IS 'When it last erased something. Servers then drop the events that they have cached.';
 COMMENT ON COLUMN admin.erasure.scan IS 'The state of an erasure by text, without the text. Null for any other.';
+COMMENT ON COLUMN admin.erasure.cancelled_deliveries IS 'How many deliveries it has cancelled, by subscription.';
 
 ALTER TABLE admin.erasure ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME admin.erasure_id_seq
@@ -615,6 +624,8 @@ COMMENT ON INDEX admin.worker_fault_pkey IS 'Finds a worker''s row to refresh or
 CREATE TRIGGER follow_move BEFORE INSERT OR UPDATE ON admin.original FOR EACH ROW EXECUTE FUNCTION admin.follow_move();
 
 ALTER TABLE admin.original ENABLE REPLICA TRIGGER follow_move;
+
+CREATE TRIGGER hide_from_old_workers BEFORE UPDATE OF epoch ON admin.erasure FOR EACH ROW WHEN (((old.scan ? 'unfinished'::text) AND ((old.scan ->> 'isCounting'::text) = 'true'::text) AND (current_setting('weir.feature_level'::text, true) = '34'::text))) EXECUTE FUNCTION admin.skip_row();
 
 CREATE TRIGGER require_version BEFORE UPDATE OF owner ON admin.erasure FOR EACH ROW WHEN ((new.owner IS NOT NULL)) EXECUTE FUNCTION delivery.require_version();
 

@@ -1,3 +1,4 @@
+import { type DeliveryCount } from "#core/erasures/deliveries.ts";
 import { type ErasureCounts } from "#core/erasures/erasure.ts";
 import { type Scan } from "#core/erasures/scan.ts";
 
@@ -12,7 +13,7 @@ export const erasures = admin.table("erasure", {
   id: int8().primaryKey().generatedAlwaysAsIdentity(),
   state: text().$type<"RUNNING" | "COMPLETED" | "CANCELLED">().notNull().default("RUNNING"),
   phase: text()
-    .$type<"STORING" | "EVENTS" | "HELD" | "DEAD_LETTERS" | "ENDING">()
+    .$type<"STORING" | "EVENTS" | "HELD" | "DEAD_LETTERS" | "DELIVERIES" | "ENDING">()
     .notNull()
     .default("STORING"),
   /** With `scan`, it is a Containing as JSON. */
@@ -39,6 +40,7 @@ export const erasures = admin.table("erasure", {
   endedAt: timestampMicros("ended_at"),
   ...leaseColumns(),
   scan: jsonb().$type<Scan>(),
+  cancelledDeliveries: jsonb("cancelled_deliveries").$type<readonly DeliveryCount[]>().notNull().default([]),
 });
 
 /** The list of erased events and dead letters. */

@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/erasure.proto.
  */
 export const file_weir_admin_v1_erasure: GenFile = /*@__PURE__*/
-  fileDesc("Cht3ZWlyL2FkbWluL3YxL2VyYXN1cmUucHJvdG8SDXdlaXIuYWRtaW4udjEiyQQKB0VyYXN1cmUSDAoEbmFtZRgBIAEoCRIqCgVzdGF0ZRgCIAEoDjIbLndlaXIuYWRtaW4udjEuRXJhc3VyZVN0YXRlEg8KB2RyeV9ydW4YAyABKAgSLAoGY291bnRzGAQgASgLMhwud2Vpci5hZG1pbi52MS5FcmFzdXJlQ291bnRzEjUKEWthZmthX2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZyZWFzb24YBiABKAkSEwoLd2FpdGluZ19mb3IYByABKAkSDQoFZXJyb3IYCCABKAkSGgoSdW5yZWFjaGVkX291dGJveGVzGAkgAygJEhIKCnN0YXJ0ZWRfYnkYCiABKAkSLgoKc3RhcnRfdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLdXBkYXRlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdieV90ZXh0GA4gASgIEhAKCGNvdW50aW5nGA8gASgIEi0KCXNjYW5fdGltZRgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIZXhhbXBsZXMYESADKAkSGgoSbmVhcl9taXNzX2V4YW1wbGVzGBIgAygJEhsKE3VuZXhhbWluZWRfZXhhbXBsZXMYEyADKAkipwIKDUVyYXN1cmVDb3VudHMSDgoGZXZlbnRzGAEgASgDEhQKDGRlYWRfbGV0dGVycxgCIAEoAxIcChRjYW5jZWxsZWRfZGVsaXZlcmllcxgDIAEoAxIWCg5vdXRib3hfZW50cmllcxgEIAEoAxIfChd1bmV4YW1pbmVkX2RlYWRfbGV0dGVycxgFIAEoAxIXCg9za2lwcGVkX3JlY29yZHMYBiABKAMSGwoTZGV0YWNoZWRfcGFydGl0aW9ucxgHIAEoAxIYChB1bnN0b3JlZF9yZWNvcmRzGAggASgDEhsKE3VuZXhhbWluZWRfcGF5bG9hZHMYCSABKAMSFwoPZXhhbWluZWRfZXZlbnRzGAogASgDEhMKC25lYXJfbWlzc2VzGAsgASgDIpkBCgpFcmFzZWRJdGVtEgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIdGltZWxlc3MYAyABKAgSLgoKZXJhc2VfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJZXJhc2VkX2J5GAUgASgJIsABChNTdGFydEVyYXN1cmVSZXF1ZXN0EhMKBmZpbHRlchgBIAEoCUIDgAEBEg4KBnJlYXNvbhgCIAEoCRIbCg5leHBlY3RlZF9jb3VudBgDIAEoA0gAiAEBEhQKB2RyeV9ydW4YBCABKAhIAYgBARIyCgpjb250YWluaW5nGAUgASgLMhkud2Vpci5hZG1pbi52MS5Db250YWluaW5nQgOAAQFCEQoPX2V4cGVjdGVkX2NvdW50QgoKCF9kcnlfcnVuIjQKCkNvbnRhaW5pbmcSEQoEdGV4dBgBIAEoCUIDgAEBEhMKBmZpbHRlchgCIAEoCUIDgAEBImEKFFN0YXJ0RXJhc3VyZVJlc3BvbnNlEicKB2VyYXN1cmUYASABKAsyFi53ZWlyLmFkbWluLnYxLkVyYXN1cmUSEAoIZXhhbXBsZXMYAiADKAlKBAgDEARSCHdhcm5pbmdzIiEKEUdldEVyYXN1cmVSZXF1ZXN0EgwKBG5hbWUYASABKAkiPQoSR2V0RXJhc3VyZVJlc3BvbnNlEicKB2VyYXN1cmUYASABKAsyFi53ZWlyLmFkbWluLnYxLkVyYXN1cmUiPAoTTGlzdEVyYXN1cmVzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCSJZChRMaXN0RXJhc3VyZXNSZXNwb25zZRIoCghlcmFzdXJlcxgBIAMoCzIWLndlaXIuYWRtaW4udjEuRXJhc3VyZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiJAoUQ2FuY2VsRXJhc3VyZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSJAChVDYW5jZWxFcmFzdXJlUmVzcG9uc2USJwoHZXJhc3VyZRgBIAEoCzIWLndlaXIuYWRtaW4udjEuRXJhc3VyZSI/ChZMaXN0RXJhc2VkSXRlbXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJIlwKF0xpc3RFcmFzZWRJdGVtc1Jlc3BvbnNlEigKBWl0ZW1zGAEgAygLMhkud2Vpci5hZG1pbi52MS5FcmFzZWRJdGVtEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJ6ChdBcHBseUVyYXNlZEl0ZW1zUmVxdWVzdBItCgVpdGVtcxgBIAMoCzIZLndlaXIuYWRtaW4udjEuRXJhc2VkSXRlbUIDgAEBEg4KBnJlYXNvbhgCIAEoCRIUCgdkcnlfcnVuGAMgASgISACIAQFCCgoIX2RyeV9ydW4iQwoYQXBwbHlFcmFzZWRJdGVtc1Jlc3BvbnNlEicKB2VyYXN1cmUYASABKAsyFi53ZWlyLmFkbWluLnYxLkVyYXN1cmUqggEKDEVyYXN1cmVTdGF0ZRIdChlFUkFTVVJFX1NUQVRFX1VOU1BFQ0lGSUVEEAASGQoVRVJBU1VSRV9TVEFURV9SVU5OSU5HEAESGwoXRVJBU1VSRV9TVEFURV9DT01QTEVURUQQAhIbChdFUkFTVVJFX1NUQVRFX0NBTkNFTExFRBADMq0FCg5FcmFzdXJlU2VydmljZRJpCgxTdGFydEVyYXN1cmUSIi53ZWlyLmFkbWluLnYxLlN0YXJ0RXJhc3VyZVJlcXVlc3QaIy53ZWlyLmFkbWluLnYxLlN0YXJ0RXJhc3VyZVJlc3BvbnNlIhCK5xgMZXZlbnRzLmVyYXNlEmYKCkdldEVyYXN1cmUSIC53ZWlyLmFkbWluLnYxLkdldEVyYXN1cmVSZXF1ZXN0GiEud2Vpci5hZG1pbi52MS5HZXRFcmFzdXJlUmVzcG9uc2UiE5ACAYrnGAxldmVudHMuZXJhc2USbAoMTGlzdEVyYXN1cmVzEiIud2Vpci5hZG1pbi52MS5MaXN0RXJhc3VyZXNSZXF1ZXN0GiMud2Vpci5hZG1pbi52MS5MaXN0RXJhc3VyZXNSZXNwb25zZSITkAIBiucYDGV2ZW50cy5lcmFzZRJsCg1DYW5jZWxFcmFzdXJlEiMud2Vpci5hZG1pbi52MS5DYW5jZWxFcmFzdXJlUmVxdWVzdBokLndlaXIuYWRtaW4udjEuQ2FuY2VsRXJhc3VyZVJlc3BvbnNlIhCK5xgMZXZlbnRzLmVyYXNlEnUKD0xpc3RFcmFzZWRJdGVtcxIlLndlaXIuYWRtaW4udjEuTGlzdEVyYXNlZEl0ZW1zUmVxdWVzdBomLndlaXIuYWRtaW4udjEuTGlzdEVyYXNlZEl0ZW1zUmVzcG9uc2UiE5ACAYrnGAxldmVudHMuZXJhc2USdQoQQXBwbHlFcmFzZWRJdGVtcxImLndlaXIuYWRtaW4udjEuQXBwbHlFcmFzZWRJdGVtc1JlcXVlc3QaJy53ZWlyLmFkbWluLnYxLkFwcGx5RXJhc2VkSXRlbXNSZXNwb25zZSIQiucYDGV2ZW50cy5lcmFzZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_v1_options]);
+  fileDesc("Cht3ZWlyL2FkbWluL3YxL2VyYXN1cmUucHJvdG8SDXdlaXIuYWRtaW4udjEi1AUKB0VyYXN1cmUSDAoEbmFtZRgBIAEoCRIqCgVzdGF0ZRgCIAEoDjIbLndlaXIuYWRtaW4udjEuRXJhc3VyZVN0YXRlEg8KB2RyeV9ydW4YAyABKAgSLAoGY291bnRzGAQgASgLMhwud2Vpci5hZG1pbi52MS5FcmFzdXJlQ291bnRzEjUKEWthZmthX2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZyZWFzb24YBiABKAkSEwoLd2FpdGluZ19mb3IYByABKAkSDQoFZXJyb3IYCCABKAkSGgoSdW5yZWFjaGVkX291dGJveGVzGAkgAygJEhIKCnN0YXJ0ZWRfYnkYCiABKAkSLgoKc3RhcnRfdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLdXBkYXRlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdieV90ZXh0GA4gASgIEhAKCGNvdW50aW5nGA8gASgIEi0KCXNjYW5fdGltZRgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIZXhhbXBsZXMYESADKAkSGgoSbmVhcl9taXNzX2V4YW1wbGVzGBIgAygJEhsKE3VuZXhhbWluZWRfZXhhbXBsZXMYEyADKAkSRAoVdW5maW5pc2hlZF9kZWxpdmVyaWVzGBQgAygLMiUud2Vpci5hZG1pbi52MS5TdWJzY3JpcHRpb25EZWxpdmVyaWVzEkMKFGNhbmNlbGxlZF9kZWxpdmVyaWVzGBUgAygLMiUud2Vpci5hZG1pbi52MS5TdWJzY3JpcHRpb25EZWxpdmVyaWVzIlIKFlN1YnNjcmlwdGlvbkRlbGl2ZXJpZXMSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg0KBWNvdW50GAIgASgDEhMKC2V4cGVjdGF0aW9uGAMgASgIIqcCCg1FcmFzdXJlQ291bnRzEg4KBmV2ZW50cxgBIAEoAxIUCgxkZWFkX2xldHRlcnMYAiABKAMSHAoUY2FuY2VsbGVkX2RlbGl2ZXJpZXMYAyABKAMSFgoOb3V0Ym94X2VudHJpZXMYBCABKAMSHwoXdW5leGFtaW5lZF9kZWFkX2xldHRlcnMYBSABKAMSFwoPc2tpcHBlZF9yZWNvcmRzGAYgASgDEhsKE2RldGFjaGVkX3BhcnRpdGlvbnMYByABKAMSGAoQdW5zdG9yZWRfcmVjb3JkcxgIIAEoAxIbChN1bmV4YW1pbmVkX3BheWxvYWRzGAkgASgDEhcKD2V4YW1pbmVkX2V2ZW50cxgKIAEoAxITCgtuZWFyX21pc3NlcxgLIAEoAyKZAQoKRXJhc2VkSXRlbRIMCgRuYW1lGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCHRpbWVsZXNzGAMgASgIEi4KCmVyYXNlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCWVyYXNlZF9ieRgFIAEoCSL2AQoTU3RhcnRFcmFzdXJlUmVxdWVzdBITCgZmaWx0ZXIYASABKAlCA4ABARIOCgZyZWFzb24YAiABKAkSGwoOZXhwZWN0ZWRfY291bnQYAyABKANIAIgBARIUCgdkcnlfcnVuGAQgASgISAGIAQESMgoKY29udGFpbmluZxgFIAEoCzIZLndlaXIuYWRtaW4udjEuQ29udGFpbmluZ0IDgAEBEh4KEWNhbmNlbF9kZWxpdmVyaWVzGAYgASgISAKIAQFCEQoPX2V4cGVjdGVkX2NvdW50QgoKCF9kcnlfcnVuQhQKEl9jYW5jZWxfZGVsaXZlcmllcyI0CgpDb250YWluaW5nEhEKBHRleHQYASABKAlCA4ABARITCgZmaWx0ZXIYAiABKAlCA4ABASJhChRTdGFydEVyYXN1cmVSZXNwb25zZRInCgdlcmFzdXJlGAEgASgLMhYud2Vpci5hZG1pbi52MS5FcmFzdXJlEhAKCGV4YW1wbGVzGAIgAygJSgQIAxAEUgh3YXJuaW5ncyIhChFHZXRFcmFzdXJlUmVxdWVzdBIMCgRuYW1lGAEgASgJIj0KEkdldEVyYXN1cmVSZXNwb25zZRInCgdlcmFzdXJlGAEgASgLMhYud2Vpci5hZG1pbi52MS5FcmFzdXJlIjwKE0xpc3RFcmFzdXJlc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkiWQoUTGlzdEVyYXN1cmVzUmVzcG9uc2USKAoIZXJhc3VyZXMYASADKAsyFi53ZWlyLmFkbWluLnYxLkVyYXN1cmUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiQKFENhbmNlbEVyYXN1cmVSZXF1ZXN0EgwKBG5hbWUYASABKAkiQAoVQ2FuY2VsRXJhc3VyZVJlc3BvbnNlEicKB2VyYXN1cmUYASABKAsyFi53ZWlyLmFkbWluLnYxLkVyYXN1cmUiPwoWTGlzdEVyYXNlZEl0ZW1zUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCSJcChdMaXN0RXJhc2VkSXRlbXNSZXNwb25zZRIoCgVpdGVtcxgBIAMoCzIZLndlaXIuYWRtaW4udjEuRXJhc2VkSXRlbRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiegoXQXBwbHlFcmFzZWRJdGVtc1JlcXVlc3QSLQoFaXRlbXMYASADKAsyGS53ZWlyLmFkbWluLnYxLkVyYXNlZEl0ZW1CA4ABARIOCgZyZWFzb24YAiABKAkSFAoHZHJ5X3J1bhgDIAEoCEgAiAEBQgoKCF9kcnlfcnVuIkMKGEFwcGx5RXJhc2VkSXRlbXNSZXNwb25zZRInCgdlcmFzdXJlGAEgASgLMhYud2Vpci5hZG1pbi52MS5FcmFzdXJlKoIBCgxFcmFzdXJlU3RhdGUSHQoZRVJBU1VSRV9TVEFURV9VTlNQRUNJRklFRBAAEhkKFUVSQVNVUkVfU1RBVEVfUlVOTklORxABEhsKF0VSQVNVUkVfU1RBVEVfQ09NUExFVEVEEAISGwoXRVJBU1VSRV9TVEFURV9DQU5DRUxMRUQQAzKtBQoORXJhc3VyZVNlcnZpY2USaQoMU3RhcnRFcmFzdXJlEiIud2Vpci5hZG1pbi52MS5TdGFydEVyYXN1cmVSZXF1ZXN0GiMud2Vpci5hZG1pbi52MS5TdGFydEVyYXN1cmVSZXNwb25zZSIQiucYDGV2ZW50cy5lcmFzZRJmCgpHZXRFcmFzdXJlEiAud2Vpci5hZG1pbi52MS5HZXRFcmFzdXJlUmVxdWVzdBohLndlaXIuYWRtaW4udjEuR2V0RXJhc3VyZVJlc3BvbnNlIhOQAgGK5xgMZXZlbnRzLmVyYXNlEmwKDExpc3RFcmFzdXJlcxIiLndlaXIuYWRtaW4udjEuTGlzdEVyYXN1cmVzUmVxdWVzdBojLndlaXIuYWRtaW4udjEuTGlzdEVyYXN1cmVzUmVzcG9uc2UiE5ACAYrnGAxldmVudHMuZXJhc2USbAoNQ2FuY2VsRXJhc3VyZRIjLndlaXIuYWRtaW4udjEuQ2FuY2VsRXJhc3VyZVJlcXVlc3QaJC53ZWlyLmFkbWluLnYxLkNhbmNlbEVyYXN1cmVSZXNwb25zZSIQiucYDGV2ZW50cy5lcmFzZRJ1Cg9MaXN0RXJhc2VkSXRlbXMSJS53ZWlyLmFkbWluLnYxLkxpc3RFcmFzZWRJdGVtc1JlcXVlc3QaJi53ZWlyLmFkbWluLnYxLkxpc3RFcmFzZWRJdGVtc1Jlc3BvbnNlIhOQAgGK5xgMZXZlbnRzLmVyYXNlEnUKEEFwcGx5RXJhc2VkSXRlbXMSJi53ZWlyLmFkbWluLnYxLkFwcGx5RXJhc2VkSXRlbXNSZXF1ZXN0Gicud2Vpci5hZG1pbi52MS5BcHBseUVyYXNlZEl0ZW1zUmVzcG9uc2UiEIrnGAxldmVudHMuZXJhc2ViBnByb3RvMw", [file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
  * A request to erase, and its progress. The filter and the text are never returned, and are deleted when the erasure ends.
@@ -116,7 +116,8 @@ export type Erasure = Message<"weir.admin.v1.Erasure"> & {
   endTime?: Timestamp | undefined;
 
   /**
-   * True if the erasure was started with `containing`. Only then are the following fields set.
+   * True if the erasure was started with `containing`. Only then are the fields from `counting` to
+   * `unexamined_examples` set.
    *
    * @generated from field: bool by_text = 14;
    */
@@ -157,6 +158,21 @@ export type Erasure = Message<"weir.admin.v1.Erasure"> & {
    * @generated from field: repeated string unexamined_examples = 19;
    */
   unexaminedExamples: string[];
+
+  /**
+   * For a dry run of StartErasure: the pending, retrying and failed deliveries of the matching events, which the erasure
+   * would cancel. It has the 100 subscriptions with the most, and expectations come last.
+   *
+   * @generated from field: repeated weir.admin.v1.SubscriptionDeliveries unfinished_deliveries = 20;
+   */
+  unfinishedDeliveries: SubscriptionDeliveries[];
+
+  /**
+   * The deliveries that the erasure has cancelled, for at most 100 subscriptions. `counts` has the total.
+   *
+   * @generated from field: repeated weir.admin.v1.SubscriptionDeliveries cancelled_deliveries = 21;
+   */
+  cancelledDeliveries: SubscriptionDeliveries[];
 };
 
 /**
@@ -165,6 +181,41 @@ export type Erasure = Message<"weir.admin.v1.Erasure"> & {
  */
 export const ErasureSchema: GenMessage<Erasure> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_erasure, 0);
+
+/**
+ * How many deliveries of one subscription an erasure cancels.
+ *
+ * @generated from message weir.admin.v1.SubscriptionDeliveries
+ */
+export type SubscriptionDeliveries = Message<"weir.admin.v1.SubscriptionDeliveries"> & {
+  /**
+   * The subscription's name.
+   *
+   * @generated from field: string subscription = 1;
+   */
+  subscription: string;
+
+  /**
+   * The number of deliveries.
+   *
+   * @generated from field: int64 count = 2;
+   */
+  count: bigint;
+
+  /**
+   * True if the subscription is an expectation. An erasure cancels its deliveries even without cancel_deliveries.
+   *
+   * @generated from field: bool expectation = 3;
+   */
+  expectation: boolean;
+};
+
+/**
+ * Describes the message weir.admin.v1.SubscriptionDeliveries.
+ * Use `create(SubscriptionDeliveriesSchema)` to create a new message.
+ */
+export const SubscriptionDeliveriesSchema: GenMessage<SubscriptionDeliveries> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_erasure, 1);
 
 /**
  * What an erasure removed, and what it could not examine or reach.
@@ -188,7 +239,7 @@ export type ErasureCounts = Message<"weir.admin.v1.ErasureCounts"> & {
   deadLetters: bigint;
 
   /**
-   * Waiting and failed deliveries that were cancelled. A dry run does not count them.
+   * Pending, retrying and failed deliveries that were cancelled. A dry run of ApplyErasedItems does not count them.
    *
    * @generated from field: int64 cancelled_deliveries = 3;
    */
@@ -260,7 +311,7 @@ export type ErasureCounts = Message<"weir.admin.v1.ErasureCounts"> & {
  * Use `create(ErasureCountsSchema)` to create a new message.
  */
 export const ErasureCountsSchema: GenMessage<ErasureCounts> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 1);
+  messageDesc(file_weir_admin_v1_erasure, 2);
 
 /**
  * An event or a dead letter that was erased.
@@ -309,7 +360,7 @@ export type ErasedItem = Message<"weir.admin.v1.ErasedItem"> & {
  * Use `create(ErasedItemSchema)` to create a new message.
  */
 export const ErasedItemSchema: GenMessage<ErasedItem> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 2);
+  messageDesc(file_weir_admin_v1_erasure, 3);
 
 /**
  * The request of StartErasure.
@@ -353,6 +404,15 @@ export type StartErasureRequest = Message<"weir.admin.v1.StartErasureRequest"> &
    * @generated from field: weir.admin.v1.Containing containing = 5;
    */
   containing?: Containing | undefined;
+
+  /**
+   * The erasure may cancel deliveries that are pending, retrying or failed, and withhold the deliveries of matching events
+   * that are not stored yet. They can never be sent afterwards. Default: false. A server that does not check deliveries
+   * rejects a request that sets this field, even to false.
+   *
+   * @generated from field: optional bool cancel_deliveries = 6;
+   */
+  cancelDeliveries?: boolean | undefined;
 };
 
 /**
@@ -360,7 +420,7 @@ export type StartErasureRequest = Message<"weir.admin.v1.StartErasureRequest"> &
  * Use `create(StartErasureRequestSchema)` to create a new message.
  */
 export const StartErasureRequestSchema: GenMessage<StartErasureRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 3);
+  messageDesc(file_weir_admin_v1_erasure, 4);
 
 /**
  * Selects the events and dead letters whose subject, extensions or payload contain a text. It ignores case and Unicode
@@ -390,7 +450,7 @@ export type Containing = Message<"weir.admin.v1.Containing"> & {
  * Use `create(ContainingSchema)` to create a new message.
  */
 export const ContainingSchema: GenMessage<Containing> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 4);
+  messageDesc(file_weir_admin_v1_erasure, 5);
 
 /**
  * The response of StartErasure.
@@ -418,7 +478,7 @@ export type StartErasureResponse = Message<"weir.admin.v1.StartErasureResponse">
  * Use `create(StartErasureResponseSchema)` to create a new message.
  */
 export const StartErasureResponseSchema: GenMessage<StartErasureResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 5);
+  messageDesc(file_weir_admin_v1_erasure, 6);
 
 /**
  * The request of GetErasure.
@@ -439,7 +499,7 @@ export type GetErasureRequest = Message<"weir.admin.v1.GetErasureRequest"> & {
  * Use `create(GetErasureRequestSchema)` to create a new message.
  */
 export const GetErasureRequestSchema: GenMessage<GetErasureRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 6);
+  messageDesc(file_weir_admin_v1_erasure, 7);
 
 /**
  * The response of GetErasure.
@@ -460,7 +520,7 @@ export type GetErasureResponse = Message<"weir.admin.v1.GetErasureResponse"> & {
  * Use `create(GetErasureResponseSchema)` to create a new message.
  */
 export const GetErasureResponseSchema: GenMessage<GetErasureResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 7);
+  messageDesc(file_weir_admin_v1_erasure, 8);
 
 /**
  * The request of ListErasures.
@@ -488,7 +548,7 @@ export type ListErasuresRequest = Message<"weir.admin.v1.ListErasuresRequest"> &
  * Use `create(ListErasuresRequestSchema)` to create a new message.
  */
 export const ListErasuresRequestSchema: GenMessage<ListErasuresRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 8);
+  messageDesc(file_weir_admin_v1_erasure, 9);
 
 /**
  * The response of ListErasures.
@@ -516,7 +576,7 @@ export type ListErasuresResponse = Message<"weir.admin.v1.ListErasuresResponse">
  * Use `create(ListErasuresResponseSchema)` to create a new message.
  */
 export const ListErasuresResponseSchema: GenMessage<ListErasuresResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 9);
+  messageDesc(file_weir_admin_v1_erasure, 10);
 
 /**
  * The request of CancelErasure.
@@ -537,7 +597,7 @@ export type CancelErasureRequest = Message<"weir.admin.v1.CancelErasureRequest">
  * Use `create(CancelErasureRequestSchema)` to create a new message.
  */
 export const CancelErasureRequestSchema: GenMessage<CancelErasureRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 10);
+  messageDesc(file_weir_admin_v1_erasure, 11);
 
 /**
  * The response of CancelErasure.
@@ -558,7 +618,7 @@ export type CancelErasureResponse = Message<"weir.admin.v1.CancelErasureResponse
  * Use `create(CancelErasureResponseSchema)` to create a new message.
  */
 export const CancelErasureResponseSchema: GenMessage<CancelErasureResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 11);
+  messageDesc(file_weir_admin_v1_erasure, 12);
 
 /**
  * The request of ListErasedItems.
@@ -586,7 +646,7 @@ export type ListErasedItemsRequest = Message<"weir.admin.v1.ListErasedItemsReque
  * Use `create(ListErasedItemsRequestSchema)` to create a new message.
  */
 export const ListErasedItemsRequestSchema: GenMessage<ListErasedItemsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 12);
+  messageDesc(file_weir_admin_v1_erasure, 13);
 
 /**
  * The response of ListErasedItems.
@@ -614,7 +674,7 @@ export type ListErasedItemsResponse = Message<"weir.admin.v1.ListErasedItemsResp
  * Use `create(ListErasedItemsResponseSchema)` to create a new message.
  */
 export const ListErasedItemsResponseSchema: GenMessage<ListErasedItemsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 13);
+  messageDesc(file_weir_admin_v1_erasure, 14);
 
 /**
  * The request of ApplyErasedItems.
@@ -649,7 +709,7 @@ export type ApplyErasedItemsRequest = Message<"weir.admin.v1.ApplyErasedItemsReq
  * Use `create(ApplyErasedItemsRequestSchema)` to create a new message.
  */
 export const ApplyErasedItemsRequestSchema: GenMessage<ApplyErasedItemsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 14);
+  messageDesc(file_weir_admin_v1_erasure, 15);
 
 /**
  * The response of ApplyErasedItems.
@@ -670,7 +730,7 @@ export type ApplyErasedItemsResponse = Message<"weir.admin.v1.ApplyErasedItemsRe
  * Use `create(ApplyErasedItemsResponseSchema)` to create a new message.
  */
 export const ApplyErasedItemsResponseSchema: GenMessage<ApplyErasedItemsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 15);
+  messageDesc(file_weir_admin_v1_erasure, 16);
 
 /**
  * The state of an erasure.
@@ -700,7 +760,7 @@ export const ErasureState = {
   COMPLETED: 2,
 
   /**
-   * Stopped by CancelErasure, or refused because of expected_count.
+   * Stopped by CancelErasure, or refused because of expected_count or unfinished deliveries.
    *
    * @generated from enum value: ERASURE_STATE_CANCELLED = 3;
    */
@@ -735,9 +795,13 @@ export const ErasureService: GenService<{
    * spellings. It also misses the paths of the JSON in a form's field "payload" if Weir 0.12 or older stored the event.
    * Use `containing` for those.
    *
+   * Without cancel_deliveries, the call first waits up to 10 seconds until the accepted events are stored, and up to 5
+   * more until the matching events have no pending, retrying or failed delivery. If either wait is in vain, it erases
+   * nothing, and fails with ERASURE_WOULD_CANCEL_DELIVERIES.
+   *
    * With `containing`, the erasure scans the events for a text instead, and even a dry run is a background job: follow
    * it with GetErasure. The job counts first. If expected_count is required but missing, or is wrong, the job erases
-   * nothing, and ends as CANCELLED with an error.
+   * nothing, and ends as CANCELLED with an error. It ends likewise if it would cancel deliveries without cancel_deliveries.
    *
    * @generated from rpc weir.admin.v1.ErasureService.StartErasure
    */
@@ -789,7 +853,7 @@ export const ErasureService: GenService<{
   },
   /**
    * Starts an erasure of items that ListErasedItems returned, such as after a restore. Events that are not stored now are
-   * erased if they arrive later. It is safe to repeat.
+   * erased if they arrive later. It always cancels the events' unfinished deliveries. It is safe to repeat.
    *
    * @generated from rpc weir.admin.v1.ErasureService.ApplyErasedItems
    */
