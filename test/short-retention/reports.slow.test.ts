@@ -29,8 +29,8 @@ let callers: Readonly<Record<"operator" | "narrow" | "tenant" | "viewer", Client
 let expiredAt: string;
 let afterPublishing: string;
 
-const event = (source: string, type: string, id: string, time: string) =>
-  sketch({ source, type, id, time, tenant: "acme" }, '{"amount": 1}');
+const event = (source: string, type: string, id: string, time: string, more: Record<string, string> = {}) =>
+  sketch({ source, type, id, time, tenant: "acme", ...more }, '{"amount": 1}');
 
 beforeAll(async () => {
   shop = stack.use(await createApplication());
@@ -47,7 +47,7 @@ beforeAll(async () => {
   const now = new Date().toISOString();
   await site.publish(
     event("/shop", "order", "old", OLD),
-    event("/devices/1", "heartbeat", "hidden", OLD),
+    event("/devices/1", "heartbeat", "hidden", OLD, { causationid: "late" }),
     event("/devices/1", "reading", "new", now),
   );
   const old = toMessage(event("/devices/1", "reading", "old", OLD));
@@ -167,6 +167,39 @@ test("weir status names the rule, and counts the space that each retention will 
   expect(rows["retention"]).toMatch(
     /The short retention will free [1-9][\d.]* KiB on \d{4}-\d\d-\d\d\. Retention will free/,
   );
+});
+
+// Before the resend, whose waiting entries would make every effect unknown.
+test("weir deliveries verify reports an effect that may have expired as unknown, and any other as missing", async () => {
+  const { subscriptions, deliveries } = site.operator;
+  const subscription = "subscriptions/commands";
+  await subscriptions.createSubscription({
+    subscriptionId: "commands",
+    subscription: { filter: "type = command", destination: { case: "pull", value: {} } },
+  });
+  const now = new Date().toISOString();
+  await site.publish(
+    event("/shop", "command", "late", OLD),
+    event("/shop", "command", "recent", now),
+    event("/devices/1", "reading", "effect", now, { causationid: "late" }),
+  );
+  const ackIds: string[] = [];
+  await vi.waitUntil(async () => {
+    const pulled = await deliveries.pullDeliveries({ subscription, maxCount: 2 });
+    return ackIds.push(...pulled.deliveries.map(({ ackId }) => ackId)) === 2;
+  }, soon);
+  await deliveries.ackDeliveries({ subscription, ackIds });
+  const verify = async (id: string, type: string, ...more: string[]) => {
+    const args = ["--filter", `id = ${id}`, "--expect", `type = ${type}`, "--until", "now", ...more];
+    const { code, stdout } = await runCli(site.weir, "deliveries", "verify", subscription, ...args);
+    return `${code} ${stdout}`;
+  };
+
+  expect(await verify("late", "heartbeat")).toMatch(/^4 unknown .*Its effect may have expired/);
+  expect(await verify("late", "reading", "--exactly-one")).toMatch(/^4 unknown .*may have expired/);
+  expect(await verify("late", "reading")).toMatch(/^\d 1 of 1 /);
+  expect(await verify("late", 'invoice source = "/shop"')).toMatch(/^1 missing /);
+  expect(await verify("recent", "heartbeat")).toMatch(/^1 missing /);
 });
 
 test("a resend brings back an old order, and leaves out expired telemetry", async () => {

@@ -2,15 +2,16 @@ import { durationMs, timestampMs } from "@bufbuild/protobuf/wkt";
 
 import { RelayState } from "../../../sdk/admin.ts";
 import { mayMatchType } from "../../../lib/frontend/event-types/may-match.ts";
-import { type Event, type WeirClient } from "../../../sdk/index.ts";
+import { type Delivery, type Event, type WeirClient } from "../../../sdk/index.ts";
 import { searchAll } from "./search.ts";
 
 // The reasons why a search may not find an effect although the handler has produced it.
 
 /** Storing counts as behind from this age on, because an outbox that has just caught up puts old events into the log. */
 const STORING_BEHIND_MS = 10_000;
-/** How far the clock of the server that received an event may be behind the database's. */
+/** How far the clock of a handler, or of the server that received an event, may be behind the database's. */
 const CLOCK_SKEW_MS = 60_000;
+const DAY_MS = 86_400_000;
 
 /** The findings of the status which say that accepted events may be gone. */
 const LOSS_CODES = new Set([
@@ -63,6 +64,20 @@ export async function hasUnstoredBefore(client: WeirClient, timeMs: number): Pro
   const ageMs = Date.now() - timeMs;
   const { consumers } = await (await client.admin()).consumers.listConsumers({});
   return consumers.some(({ lag, oldestAge }) => lag !== 0n && (!oldestAge || durationMs(oldestAge) >= ageMs));
+}
+
+/** Finds the time before which retention may have removed expected effects, in milliseconds since 1970. Call it after searching. */
+export async function findEffectsKeptSince(client: WeirClient, expect: string): Promise<number> {
+  // A result says what retention may have taken from its period. No event was received tomorrow, so nothing is counted.
+  const tomorrow = new Date(Date.now() + DAY_MS).toISOString();
+  const filter = `time >= "1970-01-01T00:00:00Z" AND receive_time >= "${tomorrow}" AND (${expect})`;
+  const { keptSince } = await client.stats({ filter });
+  return keptSince?.getTime() ?? -Infinity;
+}
+
+/** The earliest `time` that an effect is taken to have. A handler may give it the time of its cause. */
+export function earliestEffectMs({ createTime, eventTime }: Delivery): number {
+  return Math.min(timestampMs(eventTime!), timestampMs(createTime!) - CLOCK_SKEW_MS);
 }
 
 /** An erased event that may have been an expected effect. An erasure removes the link to the cause. */

@@ -15,7 +15,14 @@ import { formatCount, plural, showProgress } from "../../output/progress.ts";
 import { filterOption, type Selection } from "../recover.ts";
 import { addTenantOption, subscriptionName, type TenantOption } from "../subcommand.ts";
 import { findGap } from "./coverage.ts";
-import { type ErasedEffect, findErased, findLosses, findUnstored, hasUnstoredBefore } from "./doubts.ts";
+import {
+  type ErasedEffect,
+  findEffectsKeptSince,
+  findErased,
+  findLosses,
+  findUnstored,
+  hasUnstoredBefore,
+} from "./doubts.ts";
 import { type Evidence, type Expectation, gatherEvidence, toMicros } from "./evidence.ts";
 import { type Circumstances, judge, type Verdict } from "./judge.ts";
 
@@ -82,8 +89,11 @@ async function verify(options: Options, subscription: string): Promise<number> {
   do {
     const pageToken: string = page?.nextPageToken ?? "";
     page = await client.deliveries.listDeliveries({ parent, ...period, pageSize: 200, pageToken });
+    // Each page asks again, because effects can expire during a run.
+    let keptSince: Promise<number> | undefined;
+    const findKeptSince = () => (keptSince ??= findEffectsKeptSince(client, options.expect));
     for (const evidence of await gatherEvidence(client, page.deliveries, options)) {
-      const verdict = await judge(evidence, circumstances);
+      const verdict = await judge(evidence, circumstances, findKeptSince);
       counts[verdict.outcome]++;
       if (!("reason" in verdict)) continue;
       progress.clear();
