@@ -2,16 +2,20 @@ import { Option } from "commander";
 
 import { DeliveryState, RecoveryMode } from "../../sdk/deliveries.ts";
 import { STOPPING_SENDS } from "../../lib/frontend/deliveries/backlog.ts";
-import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { defineGroup, limitOption, readPages } from "../command/subcommand.ts";
-import { type Timestamp } from "../command/time.ts";
 import { defineCancel } from "./cancel.ts";
 import { describeDeliveries, describeDelivery, describeRecoveries, describeRecovery } from "./format.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
 import { definePull } from "./pull.ts";
 import { defineRecover, printWarnings } from "./recover.ts";
-import { addSelectionOptions, selectionOf, type SelectionOptions } from "./selection.ts";
+import {
+  addCreationOptions,
+  addSelectionOptions,
+  type CreationOptions,
+  selectionOf,
+  type SelectionOptions,
+} from "./selection.ts";
 import {
   addTenantOption,
   type Context,
@@ -23,14 +27,12 @@ import {
 import { defineSummary } from "./summary.ts";
 import { defineVerify } from "./verify/verify.ts";
 
-interface ListOptions extends SelectionOptions {
+interface ListOptions extends SelectionOptions, CreationOptions {
   readonly limit: number;
   readonly state?: string;
   readonly overdue?: true;
   readonly event?: string;
   readonly webhookId?: string;
-  readonly since?: Timestamp;
-  readonly until?: Timestamp;
 }
 
 const ACTIONS = [
@@ -52,25 +54,17 @@ export function define(command: WeirCommand): void {
     "Show, repair and pull deliveries. A delivery is one event on its way to one subscription. See docs/guides/deliveries.md.",
   );
 
-  handle(
-    addSelectionOptions(addTenantOption(add("list", "List deliveries, newest first (the default)"), true))
-      .argument("[subscription]", SUBSCRIPTION_HELP)
-      .addOption(
-        new Option("--state <state>", "only deliveries in this state").choices(choicesOf(DeliveryState)),
-      )
-      .option("--overdue", "only deliveries whose expected follow-up has not come by their deadline")
-      .option("--event <name>", "only deliveries of this event (events/{source}:{id})")
-      .option("--webhook-id <id>", "only the delivery whose requests have this webhook-id header")
-      .option(
-        "--since <time>",
-        "only deliveries created since this time, such as now-1h or an RFC 3339 time",
-        timestamp,
-      )
-      .option("--until <time>", "only deliveries created before this time", timestamp)
-      .addOption(limitOption()),
-    READ_SCOPE,
-    list,
-  );
+  const listCommand = addSelectionOptions(
+    addTenantOption(add("list", "List deliveries, newest first (the default)"), true),
+  )
+    .argument("[subscription]", SUBSCRIPTION_HELP)
+    .addOption(
+      new Option("--state <state>", "only deliveries in this state").choices(choicesOf(DeliveryState)),
+    )
+    .option("--overdue", "only deliveries whose expected follow-up has not come by their deadline")
+    .option("--event <name>", "only deliveries of this event (events/{source}:{id})")
+    .option("--webhook-id <id>", "only the delivery whose requests have this webhook-id header");
+  handle(addCreationOptions(listCommand).addOption(limitOption()), READ_SCOPE, list);
   defineSummary(command);
   for (const [name, method, scopes, description] of ACTIONS) {
     handle(
@@ -126,8 +120,8 @@ async function list({ client, options, print }: Context<ListOptions>, subscripti
     event: options.event ?? "",
     webhookId: options.webhookId ?? "",
     selection: selectionOf(options),
-    ...(options.since && { since: options.since }),
-    ...(options.until && { until: options.until }),
+    since: options.createdSince,
+    until: options.createdUntil,
   };
   const { items, hasMore } = await readPages(options.limit, async (page) => {
     const { deliveries, nextPageToken } = await client.deliveries.listDeliveries({ ...query, ...page });
@@ -138,8 +132,8 @@ async function list({ client, options, print }: Context<ListOptions>, subscripti
     options.overdue,
     options.event,
     options.webhookId,
-    options.since,
-    options.until,
+    query.since,
+    query.until,
     query.selection,
   ].some(Boolean);
   await print(items, isFiltered && items.length === 0 ? "No deliveries match.\n" : describeDeliveries(items));

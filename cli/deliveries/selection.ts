@@ -1,8 +1,10 @@
-import { InvalidArgumentError } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 
 import { type DeliverySelection } from "../../sdk/deliveries.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
+import { type Timestamp } from "../command/time.ts";
+import { UsageError } from "../command/usage-error.ts";
 
 /** The options that {@link addSelectionOptions} adds. They have the names of the API's fields. */
 export type SelectionOptions = Partial<Omit<DeliverySelection, "$typeName" | "$unknown">>;
@@ -33,6 +35,36 @@ export function addSelectionOptions(command: WeirCommand, isUnfinished = false):
       timestamp,
     )
     .option("--finished-until <time>", "only deliveries that finished before this time", timestamp);
+}
+
+/** The options that {@link addCreationOptions} adds. */
+export interface CreationOptions {
+  readonly createdSince?: Timestamp;
+  readonly createdUntil?: Timestamp;
+}
+
+/**
+ * Adds the options that select deliveries by when they were created. It refuses `--since` and `--until`, with which the
+ * command would look like a preview of `cancel` or `recover`, where they select other deliveries.
+ */
+export function addCreationOptions(command: WeirCommand): WeirCommand {
+  return command
+    .option(
+      "--created-since <time>",
+      "only deliveries created since this time, such as now-1h or an RFC 3339 time",
+      timestamp,
+    )
+    .option("--created-until <time>", "only deliveries created before this time", timestamp)
+    .addOption(refusedOption("since"))
+    .addOption(refusedOption("until"));
+}
+
+function refusedOption(name: "since" | "until"): Option {
+  return new Option(`--${name} <time>`).hideHelp().argParser(() => {
+    throw new UsageError(
+      `This command has no --${name}. Use --created-${name} to select by when a delivery was created. In cancel and recover, --${name} is the time of the event. To preview those, use their --dry-run, as in: weir deliveries cancel SUBSCRIPTION --${name} TIME --dry-run`,
+    );
+  });
 }
 
 /** An unset shell variable must not select everything. */

@@ -2,18 +2,20 @@ import { Option } from "commander";
 
 import { errorOfGroup, PARTIAL_SUMMARY } from "../../lib/frontend/deliveries/summary.ts";
 import { type DeliveryGroup, DeliveryGrouping } from "../../sdk/deliveries.ts";
-import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { choicesOf, excerpt, table, time, valueOf } from "../command/layout.ts";
-import { type Timestamp } from "../command/time.ts";
 import { formatCount } from "../output/progress.ts";
-import { addSelectionOptions, selectionOf, type SelectionOptions } from "./selection.ts";
+import {
+  addCreationOptions,
+  addSelectionOptions,
+  type CreationOptions,
+  selectionOf,
+  type SelectionOptions,
+} from "./selection.ts";
 import { addTenantOption, type Context, handle, READ_SCOPE, subscriptionName } from "./subcommand.ts";
 
-interface Options extends SelectionOptions {
+interface Options extends SelectionOptions, CreationOptions {
   readonly by: "error" | "consumer" | "version";
-  readonly since?: Timestamp;
-  readonly until?: Timestamp;
 }
 
 const SELECT = {
@@ -33,34 +35,28 @@ export function defineSummary(group: WeirCommand): void {
       new Option("--by <what>", "what to group the deliveries by")
         .choices(choicesOf(DeliveryGrouping))
         .default("error"),
-    )
-    .option(
-      "--since <time>",
-      "only deliveries created since this time, such as now-1h or an RFC 3339 time",
-      timestamp,
-    )
-    .option("--until <time>", "only deliveries created before this time", timestamp);
+    );
   handle(
-    addSelectionOptions(command),
+    addSelectionOptions(addCreationOptions(command)),
     `${READ_SCOPE}, and events.read for the errors of pull clients`,
     summarize,
   );
 }
 
 async function summarize({ client, options, print }: Context<Options>, id: string): Promise<void> {
-  const { by, since, until } = options;
+  const { by, createdSince, createdUntil } = options;
   const subscription = subscriptionName(id, options);
   const { groups, partial, otherCount } = await client.deliveries.summarizeDeliveries({
     subscription,
     by: valueOf(DeliveryGrouping, by),
     selection: selectionOf(options),
-    since,
-    until,
+    since: createdSince,
+    until: createdUntil,
   });
   await print(groups, by === "error" ? describeErrors(groups) : describeConsumers(groups, by));
   const notes = [
     otherCount > 0 && `Deliveries in smaller groups: ${formatCount(otherCount)}.`,
-    partial && `${PARTIAL_SUMMARY} To count older ones, add --until.`,
+    partial && `${PARTIAL_SUMMARY} To count older ones, add --created-until.`,
     !options.json &&
       groups.some(({ key }) => key !== "") &&
       `To plan sending a group again, run: weir deliveries recover ${subscription} ${SELECT[by]}`,

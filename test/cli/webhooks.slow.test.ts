@@ -137,9 +137,15 @@ describe("weir deliveries", () => {
     const retry = /To retry [^:]*: weir (.*)/.exec(status.stdout)?.[1];
     expect((await weir(`${retry}`)).stdout).toMatch(/^To retry +1$/m);
     const { webhookId, eventType } = await subscription.delivery("a");
-    expect((await weir(`deliveries list --webhook-id ${webhookId} --since now-1h`)).stdout).toMatch(
+    expect((await weir(`deliveries list --webhook-id ${webhookId} --created-since now-1h`)).stdout).toMatch(
       new RegExp(`${name} .* 400 +${eventType} `),
     );
+    for (const period of ["--created-since now", "--created-until now-1h"]) {
+      expect((await weir(`deliveries list ${subscription.name} ${period}`)).stdout).toBe(
+        "No deliveries match.\n",
+      );
+      expect((await weir(`deliveries summary ${subscription.name} ${period} --json`)).stdout).toBe("");
+    }
     const id = subscription.source.slice(1);
     expect((await weir(`subscriptions list --failing --query ${id}`)).stdout).toMatch(
       / active, failing +0 +1 /,
