@@ -1,7 +1,6 @@
 import { INBOUND_PATH } from "#core/sources/name.ts";
 import { createChoiceWatch } from "#event-store/watch.ts";
 import { noteLogRanges } from "#postgres/consumers/log-partitions.ts";
-import { isLoopbackHost } from "#runtime/http.ts";
 import { hideKey } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 
@@ -16,8 +15,6 @@ import { createBodyBudget } from "./http/body-budget.ts";
 import { createCors } from "./http/cors.ts";
 import { createDispatch } from "./http/dispatch.ts";
 import { createHttpRoutes, type HttpRoute } from "./http/http-routes.ts";
-import { type ServerRequest } from "./http/exchange.ts";
-import { isProxied } from "./http/proxies.ts";
 import { consoleUrlOf } from "./console/feature.ts";
 import { createServing } from "./http/serving.ts";
 import { openApiRoute } from "./openapi/serve.ts";
@@ -120,14 +117,8 @@ export async function createServer(process: ServerProcess, features: readonly Fe
   };
   const serving = { drainTimeoutMs: config.process.drainTimeoutMs, shutdown, log: listener.log };
   const featureRoutes = parts.flatMap((part) => part.httpRoutes ?? []);
-  const metricsRoute = {
-    ...health.metricsRoute,
-    scope: "admin.read" as const,
-    // Beyond loopback, a request from the internet can look like one from a scraper.
-    ...(isLoopbackHost(config.process.host) && {
-      isOpenTo: (request: ServerRequest) => !isProxied(request),
-    }),
-  };
+  // Even on loopback, because a proxy can make a request from the internet look like one from a local scraper.
+  const metricsRoute = { ...health.metricsRoute, scope: "admin.read" as const };
   const mainRoutes = tenantsOnly
     ? [...featureRoutes.filter(({ path }) => path.startsWith("/portal")), ...health.publicRoutes]
     : [...featureRoutes, ...health.statusRoutes, ...(http.metricsPort === undefined ? [metricsRoute] : [])];

@@ -1,3 +1,4 @@
+import { readMetrics } from "../../test/support/metrics.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { type Clients, createClients } from "../../test/support/server/clients.ts";
 import { END } from "../search/events.ts";
@@ -135,7 +136,7 @@ async function outcomeOf({ search }: Clients, request: Request): Promise<string>
 }
 
 /** The longest delay of the server's event loop since the last call, in milliseconds. */
-async function takeLongestBlock({ baseUrl }: SearchServer): Promise<number> {
-  const page = await (await fetch(`${baseUrl}/metrics`)).text();
+async function takeLongestBlock({ baseUrl, token }: SearchServer): Promise<number> {
+  const page = await readMetrics(baseUrl, token);
   return 1_000 * Number(/^nodejs_eventloop_delay\{statistic="max"\} (\S+)/m.exec(page)![1]);
 }

@@ -10,6 +10,7 @@ import { migrate } from "#event-store/setup.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
 
+import { readMetrics } from "../../test/support/metrics.ts";
 import { startChild } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { createServiceFolder, startLocalPostgres } from "../../test/support/local-services.ts";
@@ -78,7 +79,7 @@ export async function startTailPlatform(): Promise<TailPlatform> {
     tails: (connections) =>
       Array.from({ length: connections }, () => createClient(TailService, connect("2"))),
     async metric(name) {
-      const page = await (await fetch(`${baseUrl}/metrics`)).text();
+      const page = await readMetrics(baseUrl, server.token);
       const line = page.split("\n").find((each) => each.startsWith(`${name} `));
       return line === undefined ? 0 : Number(line.slice(name.length));
     },

@@ -3,7 +3,7 @@ http:
   routers:
     weir:
       entryPoints: [websecure]
-      # The metrics may need no token.
+      # Scrape each process directly, because a proxy would mix their metrics.
       rule: Host(`events.example.com`) && !Path(`/metrics`)
       service: weir
       tls: {}

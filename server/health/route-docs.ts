@@ -129,6 +129,6 @@ export const metricsDoc: RouteDoc = () => ({
   tag: SERVER_TAG,
   summary: "Get the metrics",
   description:
-    "Returns this process's metrics, in the Prometheus text format. A request through a proxy always needs the scope `admin.read`, even if a direct request needs no token.",
+    "Returns this process's metrics, in the Prometheus text format. If `WEIR_METRICS_PORT` is set, only that port serves them, and it needs no token.",
   responses: { 200: { description: "The metrics.", content: { "text/plain": { schema: TEXT } } } },
 });

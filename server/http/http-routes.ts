@@ -41,8 +41,6 @@ export interface HttpRoute {
   readonly path: string;
   /** The required scope. Only the open routes in auth/scopes.ts have none. */
   readonly scope?: Scope;
-  /** Picks the requests that need no token in spite of `scope`. */
-  readonly isOpenTo?: (request: ServerRequest) => boolean;
   /** Also admits tokens with a narrow form of the scope. The handler must keep them to its patterns. */
   readonly narrowScope?: true;
   /** The body size limit, before and after decompression. If unset, the body is not read. */
@@ -94,7 +92,7 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
     const method = request.method === "HEAD" ? "GET" : request.method;
     const route =
       routes.find((each) => each.method === method) ?? routes.find((each) => each.getsOtherMethods);
-    const needed = route?.isOpenTo?.(request) ? "open" : route && access.get(route);
+    const needed = route && access.get(route);
     const span =
       options.tracer === undefined || needed === undefined || needed === "open"
         ? undefined

@@ -40,9 +40,8 @@ export function anyBytes(description: string): Content {
 export function describeRouteAccess({
   scope,
   narrowScope,
-  isOpenTo,
-}: Pick<HttpRoute, "scope" | "narrowScope" | "isOpenTo">): Pick<Operation, "description" | "security"> {
-  if (scope === undefined || isOpenTo !== undefined) return { description: "Needs no token.", security: [] };
+}: Pick<HttpRoute, "scope" | "narrowScope">): Pick<Operation, "description" | "security"> {
+  if (scope === undefined) return { description: "Needs no token.", security: [] };
   const description = `Needs the scope \`${scope}\`.${narrowScope ? " A narrow form of it is enough." : ""}`;
   return { description, security: [{ token: [scope] }] };
 }

@@ -1,7 +1,6 @@
 import { type HandlerContext } from "@connectrpc/connect";
 import { isLoopbackHost } from "#runtime/http.ts";
 import { type Logger } from "#runtime/log.ts";
-import { PROXY_HEADERS } from "../http/proxies.ts";
 
 /** How the links in a response begin. */
 export interface LinkBase {
@@ -13,6 +12,16 @@ export interface LinkBase {
 
 /** Returns the base of the links for one call. */
 export type LinkBaseOf = (call: Pick<HandlerContext, "url" | "requestHeader">) => LinkBase;
+
+/** The headers that proxies add to a request. */
+const PROXY_HEADERS: readonly string[] = [
+  "forwarded",
+  "via",
+  "x-forwarded-for",
+  "x-forwarded-host",
+  "x-forwarded-proto",
+  "x-real-ip",
+];
 
 const WARNING =
   "WEIR_PUBLIC_URL is not set, so links may have the wrong address or lack HTTPS. Set it to the address at which others reach Weir.";

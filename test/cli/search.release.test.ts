@@ -73,7 +73,7 @@ const idsOf = (run: Pick<Run, "stdout">): string[] => linesOf(run).map(({ id }) 
 const newestFirst = EVENTS.map(({ event }) => event.id).toReversed();
 
 async function openStreams(): Promise<number> {
-  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const page = await weir.metrics();
   return Number(/^weir_streams_active (\d+)/m.exec(page)?.[1] ?? 0);
 }
 

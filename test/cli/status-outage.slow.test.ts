@@ -21,7 +21,7 @@ test("with the log in PostgreSQL, a read-only or closed database is named as the
   await using weir = await startWeir({ eventLog: "postgres", databaseUrl: database.url, env: WITHOUT_JWT });
   const cli = (...args: string[]) => runWithEnv({ WEIR_URL: weir.baseUrl, WEIR_TOKEN }, args);
   const status = async () => (await cli("status")).stdout;
-  const metrics = async () => (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const metrics = () => weir.metrics();
   const name = new URL(database.url).pathname.slice(1);
   const otherUrl = Object.assign(new URL(database.url), { pathname: "/postgres" }).href;
   const alter = (change: string) => queryOnce(otherUrl, `alter database ${name} ${change}`);

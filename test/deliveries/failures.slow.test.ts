@@ -200,7 +200,7 @@ describe("failed deliveries", () => {
     await expect
       .poll(() => hook.notices("delivery_failed"), SLOWLY)
       .toMatchObject([{ count: 1 }, { count: 9 }]);
-    const metrics = async () => (await fetch(`${fixture.weir.baseUrl}/metrics`)).text();
+    const metrics = () => fixture.weir.metrics();
     await expect.poll(metrics, SLOWLY).toMatch(/^weir_deliveries_failed\{state="active"\} [1-9]\d+$/m);
   }, 60_000);
 

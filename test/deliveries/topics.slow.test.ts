@@ -55,7 +55,7 @@ it("reports subscriptions that no worker serves, and stays ready", async () => {
   await fixture.clients.subscriptions.pauseSubscription({ name: paused.name });
   await active.publish("1", "2");
 
-  const metrics = async () => (await get("/metrics")).text();
+  const metrics = () => fixture.weir.metrics();
   await expect.poll(metrics, SLOWLY).toContain('weir_deliveries_backlog{state="active"} 2\n');
   const page = await metrics();
   expect(page).toContain('weir_subscriptions{state="paused"} 1\n');

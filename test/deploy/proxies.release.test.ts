@@ -214,7 +214,7 @@ describe.skipIf(!isInstalled).concurrent("the proxy configurations", { timeout: 
   });
 
   test.for(PROXIES)("%s hides the metrics, and tells Weir the public address", async (name) => {
-    expect((await fetch(`${urls["no proxy"]}/metrics`)).status).toBe(200);
+    expect((await fetch(`${urls["no proxy"]}/metrics`)).status).toBe(401);
     for (const path of ["/metrics", "/metrics?a", "//metrics", "/%6detrics"])
       expect([path, (await fetch(urls[name] + path)).status]).toEqual([path, 404]);
 

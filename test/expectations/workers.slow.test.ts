@@ -107,7 +107,7 @@ test("a missing follow-up is a warning that names its likely cause, until it com
     );
   expect((await fetch(`${fixture.weir.baseUrl}/statusz`)).status).toBe(200);
   await expect
-    .poll(async () => (await fetch(`${fixture.weir.baseUrl}/metrics`)).text(), SLOWLY)
+    .poll(() => fixture.weir.metrics(), SLOWLY)
     .toMatch(new RegExp(`^weir_subscription_overdue.*${invoices.source.slice(1)}.* 3$`, "m"));
 
   const paused = await fixture.clients.subscriptions.pauseSubscription({ name: invoices.name });

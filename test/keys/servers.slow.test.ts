@@ -49,7 +49,7 @@ test.concurrent("without PostgreSQL, known keys only publish, others can retry, 
   expect(await rejectionOf(whoAmI())).toMatchObject({ reason: "DATABASE_UNAVAILABLE" });
   expect((await postEvent(weir, known)).status).toBe(200);
   expect((await fetch(`${weir.baseUrl}/readyz`)).status).toBe(200);
-  expect(await (await fetch(`${weir.baseUrl}/metrics`)).text()).toMatch(/^weir_api_keys_age\w* \d/m);
+  expect(await weir.metrics()).toMatch(/^weir_api_keys_age\w* \d/m);
 
   await using started = await startWeir({ databaseUrl: proxy.url, env: WITHOUT_JWT, until: "listening" });
   const ingest = async () => (await fetch(`${started.baseUrl}/readyz?service=weir.v1.IngestService`)).text();

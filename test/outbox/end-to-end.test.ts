@@ -59,7 +59,7 @@ const entryOf = (seq: number): string => `${parent}/entries/${seq}`;
 const nameOf = (id: string): string => formatEventName("/shop", id);
 
 async function gauge(name: string, outbox: string): Promise<number | undefined> {
-  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const page = await weir.metrics();
   const value = new RegExp(`^${name}\\w*\\{outbox="${outbox}"\\} (\\S+)`, "m").exec(page)?.[1];
   return value === undefined ? undefined : Number(value);
 }

@@ -27,26 +27,25 @@ beforeAll(async () => {
 });
 afterAll(() => weir[Symbol.asyncDispose]());
 
-test("one process accepts, stores and delivers, and on loopback shows the metrics of both halves", async () => {
+test("one process accepts, stores and delivers, and shows the metrics of both halves", async () => {
   await expectWebhook(weir, KEY);
-  const metrics = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const metrics = await weir.metrics();
   expect(metrics).toMatch(/^weir_request_duration/m);
   expect(metrics).toMatch(/^weir_persist_records_total/m);
 });
 
 test.each([
-  ["HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Forwarded-For: 192.0.2.1", "401"],
-  ["HTTP/1.1\r\nHost: events.example.com", "401"],
-  ["HTTP/1.0\r\nHost: 127.0.0.1", "401"],
-  ["HTTP/1.1\r\nHost: localhost:8080", "200"],
-])("/metrics needs a token only if the request came through a proxy: %j", async (head, status) => {
+  "HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Forwarded-For: 192.0.2.1",
+  // A plain proxy_pass of nginx sends this, as a direct request does.
+  "HTTP/1.1\r\nHost: localhost:8080",
+])("/metrics needs a token on loopback too, with or without a sign of a proxy: %j", async (head) => {
   const statusWith = async (token: string): Promise<string | undefined> => {
     const socket = connect(Number(new URL(weir.baseUrl).port), "127.0.0.1");
     socket.write(`GET /metrics ${head}\r\n${token}Connection: close\r\n\r\n`);
     return (await text(socket)).split(" ")[1];
   };
   expect([await statusWith(""), await statusWith(`Authorization: Bearer ${KEY}\r\n`)]).toEqual([
-    status,
+    "401",
     "200",
   ]);
 });

@@ -11,6 +11,7 @@ import { type Child, untilReady } from "../../dev/process/child.ts";
 import { createTestDatabase } from "./database.ts";
 import { defaultEventLog, kafkaBrokers } from "./event-log.ts";
 import { longestToken } from "./issuer.ts";
+import { readMetrics } from "./metrics.ts";
 import { startProcess } from "./process.ts";
 import { RELAXED_LIMITS } from "./relaxed-limits.ts";
 import { deleteTopics } from "./topic.ts";
@@ -63,6 +64,8 @@ export interface Weir extends AsyncDisposable {
     /** Pads it to the longest length that the server accepts. */
     readonly isLongest?: boolean;
   }): Promise<string>;
+  /** The server's metrics in the Prometheus text format, from its main port. */
+  metrics(): Promise<string>;
   /** The lines of the server's log so far. */
   log(): readonly Readonly<Record<string, unknown>>[];
 }
@@ -145,7 +148,7 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
   if (options.workers === true) await startWorker();
 
   const owned = stack.move();
-  return {
+  const weir: Weir = {
     baseUrl,
     eventLog,
     brokers,
@@ -174,8 +177,13 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
           .sign(Buffer.from(secret));
       return isLongest ? longestToken(sign) : sign();
     },
+    async metrics() {
+      const token = options.env?.["WEIR_ADMIN_KEY"] ?? (await weir.token({ scope: "admin.read" }));
+      return await readMetrics(baseUrl, token);
+    },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
+  return weir;
 }
 
 async function isReady(baseUrl: string): Promise<boolean> {

@@ -248,7 +248,7 @@ it("records why a request was rejected, and marks only server errors as span err
 
 it("records no spans for unsampled requests or unauthenticated routes", async () => {
   const [unsampled, anybody, sampled] = [createCaller("00"), createCaller(), createCaller()];
-  for (const path of ["/healthz", "/readyz", "/metrics"])
+  for (const path of ["/healthz", "/readyz"])
     await fetch(`${weir.baseUrl}${path}`, { headers: anybody.headers });
   // Keep the sampled event in its own batch, because a mixed batch would start a new trace.
   const inPartition = (partition: number): ReturnType<typeof sketch> =>
@@ -348,7 +348,7 @@ it(
 );
 
 it("counts the spans", async () => {
-  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const page = await weir.metrics();
   expect(Number(/^weir_trace_spans_total\{outcome="exported"\} (\d+)$/m.exec(page)?.[1])).toBeGreaterThan(0);
 });
 
@@ -361,7 +361,7 @@ it("blocks neither requests nor shutdown while the endpoint does not respond", {
   await exportStarted;
   // A request that waited for the pending export would never return.
   expect(await Promise.all(Array.from({ length: 50 }, send))).not.toContain(false);
-  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const page = await weir.metrics();
   expect(page).not.toContain('weir_trace_spans_total{outcome="failed"}');
 
   await weir.server.stop();

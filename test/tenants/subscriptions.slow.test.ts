@@ -123,7 +123,7 @@ describe("a tenant's webhook", () => {
     expect(await failing("tenants/-")).toContain(a.main);
 
     await fixture.weir.restartServer();
-    const metrics = async () => (await fetch(`${fixture.weir.baseUrl}/metrics`)).text();
+    const metrics = () => fixture.weir.metrics();
     await expect.poll(metrics, SLOWLY).toContain("weir_tenants_subscribed 1\n");
     expect(await metrics()).toContain('weir_subscriptions{state="disabled"} 0\n');
   });

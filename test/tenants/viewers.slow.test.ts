@@ -329,7 +329,7 @@ async function lockEvents(): Promise<AsyncDisposable> {
   return { [Symbol.asyncDispose]: () => client.end() };
 }
 
-const metrics = async () => (await fetch(`${site.weir.baseUrl}/metrics`)).text();
+const metrics = () => site.weir.metrics();
 const blockedReads = () =>
   sql(
     site.weir,

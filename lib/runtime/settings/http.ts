@@ -27,7 +27,7 @@ export const HTTP = defineGroup({
       protects: true,
       unit: "port",
       description:
-        "A separate port for /metrics. If unset, /metrics is served on WEIR_PORT, where it needs the scope admin.read through a proxy, and always if Weir listens on an address other than loopback. Several processes use consecutive ports, starting at this port.",
+        "A separate port for /metrics, which needs no token. If unset, /metrics is served on WEIR_PORT, where it needs the scope admin.read. Several processes use consecutive ports, starting at this port.",
     },
     tlsCertificate: {
       name: "WEIR_TLS_CERT_FILE",

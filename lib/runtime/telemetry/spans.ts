@@ -128,7 +128,7 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
   http: {
     kind: "SERVER",
     name: "method and route",
-    help: "One request to the HTTP binding. Its parent is chosen as for rpc. Unauthenticated routes (/healthz, /readyz, /metrics) have no span.",
+    help: "One request to the HTTP binding. Its parent is chosen as for rpc. Unauthenticated routes, such as /healthz and /readyz, have no span.",
     attributes: {
       "http.request.method": "Such as POST.",
       "http.route": "Such as /v1/events.",

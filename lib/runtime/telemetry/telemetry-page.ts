@@ -89,7 +89,8 @@ OTEL_METRICS_EXPORTER=otlp
 ## Metrics
 
 Every process serves its metrics at \`GET /metrics\` in the Prometheus text format. The server uses \`WEIR_METRICS_PORT\`,
-or its main port if that is unset. The workers use \`WEIR_WORKERS_PORT\`, if it is set. In Prometheus names, dots become
+or its main port if that is unset. Only the main port needs a token, with the scope \`admin.read\`.
+The workers use \`WEIR_WORKERS_PORT\`, if it is set. In Prometheus names, dots become
 underscores and counters end in \`_total\`: \`weir_ingest_events_total\`. Label values come from fixed sets or from names
 that Weir or its operator controls, never from request data. Durations are in seconds and sizes in bytes.
 [deploy.md](../operating/deploy.md#alerts-and-the-dashboard) has alert rules and a dashboard.`;

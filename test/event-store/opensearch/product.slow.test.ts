@@ -94,9 +94,7 @@ test("while the cluster is unreachable, ingest continues, and storing and delive
         dependencies: { opensearch: { ready: false }, postgresql: { ready: true } },
         services: { "weir.v1.IngestService": { ready: true }, "weir.v1.SearchService": { ready: false } },
       });
-    expect(await (await page("metrics")).text()).toMatch(
-      /^weir_opensearch_status\{status="unreachable".*\} 1$/m,
-    );
+    expect(await fixture.weir.metrics()).toMatch(/^weir_opensearch_status\{status="unreachable".*\} 1$/m);
     expect(await problems({ urls: [proxy.url] })).toEqual([expect.stringContaining("Cannot connect")]);
   } finally {
     await proxy.restore();

@@ -106,7 +106,7 @@ test("a loss raises the alert and the gauge", async () => {
   await cluster.promote();
   await expect.poll(() => countLosses(cluster), PATIENT).toBe(1);
 
-  const metrics = async () => (await fetch(`${serve.weir.baseUrl}/metrics`)).text();
+  const metrics = () => serve.weir.metrics();
   await expect.poll(metrics, PATIENT).toMatch(/^weir_losses_unacknowledged\{.*\} 1$/m);
   const alerts = "select from events.event where convert_from(data, 'UTF8') like '%EVENTS_MAY_BE_LOST%'";
   await expect

@@ -131,6 +131,6 @@ export function describeFuzzedRequests(cases: number): FuzzedServer {
 
 /** The bytes that the body budget reports as held. */
 async function bodyBytes(weir: Weir): Promise<number> {
-  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const page = await weir.metrics();
   return Number(/^weir_request_bodies_size (\S+)$/m.exec(page)?.[1]);
 }

@@ -153,7 +153,7 @@ export async function sendAll(
 
 /** The events accepted over RPC so far, the queued records, and the server's memory in bytes. */
 export async function measure(weir: Weir): Promise<{ accepted: number; queued: number; memory: number }> {
-  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const page = await weir.metrics();
   const read = (line: string): number => Number(new RegExp(`^${line} (\\S+)$`, "m").exec(page)?.[1] ?? 0);
   return {
     accepted: read('weir_ingest_events_total\\{protocol="rpc",outcome="accepted"\\}'),

@@ -128,6 +128,6 @@ describe("with a broker that stops responding", () => {
 
 /** The records that are queued or in flight. */
 async function queued(weir: Weir): Promise<number> {
-  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const page = await weir.metrics();
   return Number(/^weir_producer_queue_records (\d+)$/m.exec(page)?.[1]);
 }

@@ -56,7 +56,7 @@ function sketches(count: number, keys: number, source = "/batch"): Sketch[] {
 }
 
 async function metric(name: string): Promise<number> {
-  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const page = await weir.metrics();
   return Number(new RegExp(`^${name}(?:\\{[^}]*\\})? (\\d+)$`, "m").exec(page)?.[1] ?? 0);
 }
 

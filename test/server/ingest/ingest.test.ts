@@ -204,7 +204,7 @@ test("an invalid trace context is dropped and the event is still accepted", asyn
 });
 
 test("accepted events are counted in the metrics", async () => {
-  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const page = await weir.metrics();
   const accepted = (protocol: string): number =>
     Number(
       new RegExp(

@@ -172,7 +172,7 @@ describe("without a worker", () => {
     const own = createClients(idle.baseUrl, await idle.token());
     const waiting = PROTOCOLS.map(() => create(sketch(), 20_000, own));
     const metric = async (name: string): Promise<number> => {
-      const page = await (await fetch(`${idle.baseUrl}/metrics`)).text();
+      const page = await idle.metrics();
       return Number(
         page
           .split("\n")

@@ -109,7 +109,7 @@ describe("/openapi.json", () => {
   it("describes the responses that need no token, and the one to a bad token", async () => {
     const paths = ["/healthz", "/readyz?service=weir.v1.IngestService", "/readyz?service=none", "/metrics"];
     const replies = await Promise.all(paths.map((path) => reference.fetch(path)));
-    expect(replies.map(({ status }) => status)).toEqual([200, 200, 404, 200]);
+    expect(replies.map(({ status }) => status)).toEqual([200, 200, 404, 401]);
     expect(await reference.post(CREATE_SUBSCRIPTION, "wrong", {})).toMatchObject({
       status: 401,
       body: { code: "unauthenticated", details: [{ debug: { reason: "TOKEN_INVALID" } }] },

@@ -82,7 +82,7 @@ async function allOf(messages: AsyncIterable<ExportEventsResponse>): Promise<Exp
 }
 
 async function metric(line: string): Promise<number> {
-  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const page = await weir.metrics();
   const found = page.split("\n").find((each) => each.startsWith(`${line} `));
   if (found === undefined) throw new Error(`The metrics page has no ${line}.`);
   return Number(found.slice(line.length + 1));

@@ -26,7 +26,7 @@ afterAll(() => weir[Symbol.asyncDispose]());
 
 /** Reads a value from the metrics page, or undefined if it is not there yet. */
 async function metric(line: string): Promise<number | undefined> {
-  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const page = await weir.metrics();
   const value = page
     .split("\n")
     .find((each) => each.startsWith(`${line} `))

@@ -107,8 +107,8 @@ export function groupOf({ group }: Pick<Weir, "group">): string {
   return group;
 }
 
-async function metricOf({ baseUrl }: Pick<Weir, "baseUrl">, name: string): Promise<number> {
-  const page = await (await fetch(`${baseUrl}/metrics`)).text();
+async function metricOf(weir: Weir, name: string): Promise<number> {
+  const page = await weir.metrics();
   const line = page.split("\n").find((each) => each.startsWith(`${name} `));
   return line === undefined ? 0 : Number(line.slice(name.length));
 }
