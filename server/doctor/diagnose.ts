@@ -16,6 +16,7 @@ import { checkApiKeys } from "./api-keys.ts";
 import { reportChosenDatabase } from "./chosen-database.ts";
 import { checkDisk } from "./disk.ts";
 import { checkIssuerClock } from "./issuer-clock.ts";
+import { checkLiveWorkers } from "./live-workers.ts";
 import { isHealthy } from "./report.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
 import { checkLogChoice, checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
@@ -56,6 +57,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
       run("API keys", ["database", "tenants", "admin"], (config) => checkApiKeys(config, sampleToken)),
     ),
     inTurn(() => run("Storing", ["database", "kafka", "topics", "workers"], checkStoring)),
+    inTurn(() => run("Live workers", ["database", "workers"], checkLiveWorkers)),
     inTurn(() => run("Audit log", ["database", "maintenance"], checkAuditLog)),
     inTurn(() => run("Disk", ["database", "maintenance"], checkDisk)),
     run("Issuer clock", ["jwt"], checkIssuerClock),

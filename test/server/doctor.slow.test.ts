@@ -9,11 +9,14 @@ import { type Finding } from "#runtime/finding.ts";
 
 import { checkTokens } from "../../server/doctor/tokens.ts";
 import { startCommand } from "../support/cli/command.ts";
+import { doctor, problem } from "../support/cli/faults.ts";
 import { queryOnce } from "../support/postgres/query.ts";
 import { createApplication } from "../support/outbox/application.ts";
 import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
 import { type Issuer, startIssuer } from "../support/issuer.ts";
 import { startDurablePostgres } from "../support/local-services.ts";
+import { untilConsuming } from "../support/sdk/running-consumer.ts";
+import { startWeir } from "../support/weir.ts";
 
 let issuer: Issuer;
 let durable: string;
@@ -152,3 +155,38 @@ test("names the setting while the audit log has entries and no retention", async
   expect(limited.stdout).toMatch(/^ok +Settings/m);
   expect(limited.stdout).not.toContain("Audit log");
 });
+
+test("says that no worker is alive once the last one is frozen, but passes a first start, a stop and an upgrade", async () => {
+  await using weir = await startWeir({ eventLog: "postgres" });
+  const sql = (text: string) => queryOnce(weir.databaseUrl, text);
+  const check = () => doctor(weir, "Live workers");
+  expect(await check()).toBeUndefined();
+
+  const frozen = await weir.startWorker();
+  await untilConsuming(weir);
+  process.kill(frozen.pid!, "SIGSTOP");
+  try {
+    // This is the state after 45 s, when PostgreSQL has ended the sessions of a frozen process.
+    await sql(`select pg_terminate_backend(pid, 5000) from pg_stat_activity
+      where datname = current_database() and application_name like 'weir worker%'`);
+    await sql("update consumer.member set heartbeat_at = now() - interval '45 s'");
+    expect(await check()).toMatchObject(problem("No worker is alive"));
+    // A frozen `weir serve` leaves no server either.
+    await weir.server.stop();
+    expect(await check()).toMatchObject(problem("No worker is alive"));
+  } finally {
+    process.kill(frozen.pid!, "SIGKILL");
+  }
+
+  await sql("update migration.applied set name = name || '~' where name like '0195%'");
+  expect(await check()).toMatchObject({ status: "note" });
+  await sql("update migration.applied set name = rtrim(name, '~')");
+
+  const replacement = await weir.startWorker();
+  const owners =
+    "select from consumer.checkpoint, consumer.member where owner = worker and heartbeat_at < now() - interval '45 s'";
+  await expect.poll(() => sql(owners), { timeout: 60_000 }).toEqual([]);
+  expect(await check()).toBeUndefined();
+  await replacement.stop();
+  expect(await check()).toBeUndefined();
+}, 120_000);
