@@ -28,6 +28,12 @@ const pgDump = findPgDump();
 const REFUSAL = /restored copy[^]*restore --take-over/;
 const SLOWLY = { timeout: 30_000 };
 const MARK = "select 'admin.mark'::regtype::oid";
+const AS_REPLICA = "?options=-csession_replication_role%3Dreplica";
+const TRUNCATE_ALL = `do $$ begin
+  execute (
+    select 'truncate ' || string_agg(format('%I.%I', schemaname, tablename), ', ') from pg_tables
+    where schemaname not in ('pg_catalog', 'information_schema'));
+end $$`;
 
 async function countsAsCopy(url: string): Promise<boolean> {
   await using db = openDatabase(url);
@@ -48,10 +54,10 @@ describe.skipIf(pgDump === undefined)("while production is stopped", { timeout: 
   const adminUrl = (): string => new URL("/postgres", production).href;
   const dump = (url: string, file: string, ...options: string[]) =>
     run(pgDump!, ["--format=custom", `--file=${join(folder, file)}`, ...options, url]);
-  const load = (url: string, file = "weir.dump") =>
+  const load = (url: string, file = "weir.dump", ...options: string[]) =>
     run(
       ["pg_restore"],
-      ["--no-owner", "--no-privileges", "--exit-on-error", `--dbname=${url}`, join(folder, file)],
+      ["--no-owner", "--no-privileges", "--exit-on-error", ...options, `--dbname=${url}`, join(folder, file)],
     );
 
   /** Runs a command with production's settings, except for the database. */
@@ -129,8 +135,35 @@ describe.skipIf(pgDump === undefined)("while production is stopped", { timeout: 
     await dump(production.href, "data.dump", "--data-only");
     await load(copy.url, "schema.dump");
     // Supabase's guide turns the triggers off in this way.
-    await load(`${copy.url}?options=-csession_replication_role%3Dreplica`, "data.dump");
+    await load(copy.url + AS_REPLICA, "data.dump");
     await expectRefusal(copy.url);
+  });
+
+  test("emptied tables that are loaded with a data-only dump make a copy, however triggers are turned off", async () => {
+    await using database = await clone(production.href);
+    const { url } = database;
+    const takeOver = () => runOnce(url, "select admin.become_original(null)");
+    await takeOver();
+    // Each round but the first also shows that the take-over has turned the triggers on again.
+    for (const [query, options] of [
+      ["", ["--disable-triggers"]],
+      [AS_REPLICA, []],
+    ] as const) {
+      await dump(url, "rows.dump", "--data-only");
+      expect(await countsAsCopy(url)).toBe(false);
+      await runOnce(url + query, TRUNCATE_ALL);
+      await load(url + query, "rows.dump", ...options);
+      await expectRefusal(url);
+      await takeOver();
+    }
+
+    await dump(url, "rows.dump", "--data-only", "--table=admin.original");
+    await runOnce(url, "delete from admin.original");
+    await load(url, "rows.dump", "--disable-triggers");
+    expect(await countsAsCopy(url)).toBe(true);
+    expect(await weir(url, "restore --take-over", { WEIR_OUTBOXES: "" })).toMatchObject({ code: 0 });
+    expect(await countsAsCopy(url)).toBe(false);
+    expect(await queryOnce(url, "select from admin.restore where released_at is null")).toHaveLength(1);
   });
 
   test("a clone of a template is a copy, and `weir doctor` offers it no way around the hold", async () => {

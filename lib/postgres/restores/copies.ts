@@ -7,7 +7,7 @@ import { describeDatabase } from "../schema/chosen-database.ts";
 
 // A copy of the database usually gets the original's settings. A Weir on it would then read the original's outboxes and topics,
 // join its consumer group, delete its indices and call its webhooks. So none runs there until `weir restore` lets it.
-// migrations/0190_copy_marks.sql shows how a copy is recognised.
+// migrations/0190_copy_marks.sql and 0199_reloaded_copies.sql show how a copy is recognised.
 
 type Target = Pick<Tx, "query">;
 
@@ -28,7 +28,7 @@ export const COPY_OR_REFRESHED: typeof COPY = {
 };
 
 /**
- * Whether the database was loaded from a dump, was created from a template on which a worker had run, or was taken for a copy
+ * Whether the database was loaded from a dump or a dump's rows, was created from a template on which a worker had run, or was taken for a copy
  * by `weir restore`, and has not taken over since.
  */
 export async function isCopy(db: Target): Promise<boolean> {

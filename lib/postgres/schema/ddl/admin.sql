@@ -11,8 +11,8 @@ CREATE FUNCTION admin.become_original(new_place text) RETURNS void
     AS $$
 begin
   if admin.is_copy() then
-    -- A dump that was loaded with --disable-triggers leaves an ordinary trigger, which replication does not fire.
-    alter table admin.original enable replica trigger follow_move;
+    -- A dump that was loaded with --disable-triggers leaves ordinary triggers, which do not fire in a replica's session.
+    alter table admin.original enable replica trigger follow_move, enable always trigger drop_mark;
     update admin.original set mark = admin.renew_mark(), database = admin.database_oid(), is_copy = false;
   end if;
   update admin.original set database = admin.database_oid(), place = coalesce(new_place, place)
@@ -23,6 +23,19 @@ COMMENT ON FUNCTION admin.become_original(new_place text) IS 'Makes this the ins
 CREATE FUNCTION admin.database_oid() RETURNS oid
     LANGUAGE sql STABLE
     RETURN (SELECT pg_database.oid FROM pg_database WHERE (pg_database.datname = current_database()));
+
+CREATE FUNCTION admin.drop_mark() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  -- Logical replication inserts the row too, and admin.follow_move() deals with that.
+  if not exists (select from pg_stat_subscription where pid = pg_backend_pid()) then
+    drop type if exists admin.mark;
+  end if;
+  return null;
+end $$;
+COMMENT ON FUNCTION admin.drop_mark() IS 'Makes the database a copy when its tables are emptied or loaded, except by logical replication.';
 
 CREATE FUNCTION admin.follow_move() RETURNS trigger
     LANGUAGE plpgsql
@@ -620,6 +633,10 @@ COMMENT ON INDEX admin.viewer_key_pkey IS 'Finds the key that signed a viewer to
 CREATE INDEX viewer_key_tenant_idx ON admin.viewer_key USING btree (tenant);
 COMMENT ON INDEX admin.viewer_key_tenant_idx IS 'Finds a tenant''s keys, to sign a token or to revoke them.';
 COMMENT ON INDEX admin.worker_fault_pkey IS 'Finds a worker''s row to refresh or delete it.';
+
+CREATE TRIGGER drop_mark AFTER INSERT OR DELETE OR TRUNCATE ON admin.original FOR EACH STATEMENT EXECUTE FUNCTION admin.drop_mark();
+
+ALTER TABLE admin.original ENABLE ALWAYS TRIGGER drop_mark;
 
 CREATE TRIGGER follow_move BEFORE INSERT OR UPDATE ON admin.original FOR EACH ROW EXECUTE FUNCTION admin.follow_move();
 
