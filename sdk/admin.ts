@@ -43,6 +43,7 @@ export {
   ErasureState,
 } from "./gen/weir/admin/v1/erasure_pb.ts";
 export {
+  type AbandonedDatabase,
   type Outbox,
   OutboxAdminService,
   type OutboxEntry,

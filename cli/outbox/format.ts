@@ -1,10 +1,16 @@
-import { type Outbox, type OutboxEntry, OutboxEntryState, RelayState } from "../../sdk/admin.ts";
+import {
+  type AbandonedDatabase,
+  type Outbox,
+  type OutboxEntry,
+  OutboxEntryState,
+  RelayState,
+} from "../../sdk/admin.ts";
 import { excerpt, fields, formatPosition, nameOf, table, time } from "../command/layout.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { textOf } from "../output/payload.ts";
 import { formatCount, plural } from "../output/progress.ts";
 
-/** Formats outboxes as a table, followed by their watched tables. */
+/** Formats outboxes as a table, followed by their watched tables and abandoned databases. */
 export function describeOutboxes(outboxes: readonly Outbox[]): string {
   const rows = outboxes.map(
     ({ name, relayState, relays, pending, poisoned, oldestPendingTime, lastError }) => [
@@ -39,7 +45,23 @@ export function describeOutboxes(outboxes: readonly Outbox[]): string {
     "KEY COLUMN ",
     "PROBLEM ",
   ];
-  return watches.length === 0 ? backlogs : `${backlogs}\n${table(titles, watches, "")}`;
+  const abandoned = outboxes.flatMap(({ name, abandonedDatabases }) =>
+    abandonedDatabases.map(({ address, lastRelayTime }) => [name, address, time(lastRelayTime)]),
+  );
+  const tables = [backlogs];
+  if (watches.length > 0) tables.push(table(titles, watches, ""));
+  if (abandoned.length > 0)
+    tables.push(table(["OUTBOX ", "ABANDONED DATABASE ", "LAST RELAYED "], abandoned, ""));
+  return tables.join("\n");
+}
+
+/** Says which databases were forgotten. */
+export function describeForgotten(databases: readonly AbandonedDatabase[]): string {
+  const lines = databases.map(
+    ({ address, lastRelayTime }) =>
+      `Forgot ${withoutControls(address)}, which was last relayed at ${time(lastRelayTime)}.\n`,
+  );
+  return `${lines.join("")}Entries that are waiting there stay unpublished.\n`;
 }
 
 /** Formats entries as a table. */

@@ -16,7 +16,7 @@ import {
 } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { plural } from "../output/progress.ts";
-import { describeEntries, describeEntry, describeOutboxes } from "./format.ts";
+import { describeEntries, describeEntry, describeForgotten, describeOutboxes } from "./format.ts";
 import { resend, type ResendOptions } from "./resend.ts";
 import { install, printSql, uninstall } from "./schema.ts";
 import { snapshot, type SnapshotOptions } from "./snapshot.ts";
@@ -117,6 +117,18 @@ export function define(command: WeirCommand): void {
     (context: Context<ResendOptions>, outbox: string) => resend(context, outboxName(outbox)),
     { 1: "not found, or not confirmed" },
   );
+  handle(
+    add(
+      "forget",
+      "Stop reporting an outbox that has left WEIR_OUTBOXES, or its former database. No entry is changed",
+    ).argument("<outbox>", OUTBOX_HELP),
+    WRITE_SCOPE,
+    async ({ client, print }, outbox: string) => {
+      const response = await client.outboxes.forgetOutbox({ name: outboxName(outbox) });
+      await print([response], describeForgotten(response.databases));
+    },
+    { 1: "not found, or still in WEIR_OUTBOXES" },
+  );
   add("snapshot", "Record an event for every existing row of a watched table")
     .argument("<table>", "the table, as it is written in SQL")
     .argument("[url]", URL_HELP)
@@ -133,7 +145,10 @@ export function define(command: WeirCommand): void {
     .argument("[url]", URL_HELP)
     .exitCodes(SCHEMA_EXIT_CODES)
     .handler((_options: unknown, url?: string) => install(url));
-  add("uninstall", "Remove the outbox schema and its triggers from a database")
+  add(
+    "uninstall",
+    "Remove the outbox schema and its triggers from a database. If $WEIR_TOKEN is set, also have Weir forget the outbox",
+  )
     .argument("[url]", URL_HELP)
     .option("--force", "remove it even if entries are pending or poisoned, which loses their events")
     .acceptYes()

@@ -65,6 +65,7 @@ export const REASONS = [
   "ADMIN_CAPACITY",
   "OUTBOX_NOT_FOUND",
   "OUTBOX_UNAVAILABLE",
+  "OUTBOX_IN_USE",
   "OUTBOX_ENTRY_NOT_FOUND",
   "OUTBOX_ENTRY_NOT_POISONED",
   // Subscriptions and deliveries

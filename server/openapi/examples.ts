@@ -72,6 +72,7 @@ export const EXAMPLES: Readonly<Record<string, JsonObject>> = {
   RequeueOutboxEntries: POISONED,
   ResendOutboxEntries: { parent: "outboxes/ID", since: "2026-01-01T00:00:00Z" },
   DiscardOutboxEntries: POISONED,
+  ForgetOutbox: { name: "outboxes/ID" },
   StartErasure: { filter: 'subject = "customer-42"', reason: "The customer asked for it." },
   ApplyErasedItems: {
     items: [

@@ -11,6 +11,7 @@ import { listLosses, readResendTime } from "#postgres/restores/losses.ts";
 import { type ServerContext } from "../context.ts";
 import { type StatusFinding, levelOfCount, type Report, type Summary } from "../status/finding.ts";
 import { formatTime } from "../status/problem.ts";
+import { checkAbandoned } from "./abandoned.ts";
 import { describeLoss, lookForLoss } from "./losses.ts";
 import { toOutboxMessage } from "./mappers.ts";
 import { type OutboxCheck, type Outboxes } from "./outboxes.ts";
@@ -27,6 +28,7 @@ export async function checkOutboxes(context: ServerContext): Promise<Report> {
   });
   const [findings, summaries]: [StatusFinding[], Summary[]] = [[], []];
   const [checks, { losses, unchecked }] = await Promise.all([Promise.all(all), findLosses(context)]);
+  const abandoned = await checkAbandoned(adminDatabase, outboxes);
   for (const { id, check, late } of checks) {
     const { relayState, pending = 0n, poisoned = 0n, lastError } = toOutboxMessage(id, check);
     const about = {
@@ -67,7 +69,14 @@ export async function checkOutboxes(context: ServerContext): Promise<Report> {
       summaries.push({ part: about.resource, detail: `relay running, ${counts}` });
     if (late !== undefined) findings.push(late);
   }
-  return { findings, summaries, unchecked };
+  const isReported = (each: StatusFinding): boolean =>
+    findings.some(({ code, resource }) => code === each.code && resource === each.resource);
+  return {
+    // A periodic check may have found a relay since this one found none.
+    findings: [...findings, ...abandoned.filter((each) => !isReported(each))],
+    summaries: summaries.filter(({ part }) => !abandoned.some(({ resource }) => resource === part)),
+    unchecked,
+  };
 }
 
 /** Judges by the oldest pending entry alone, because a relay can report that all is well and still pass over it. */

@@ -9,6 +9,7 @@ import {
   type OutboxHost,
 } from "#postgres/outbox/database.ts";
 import { findEntries, type OutboxEntry } from "#postgres/outbox/entries.ts";
+import { addressOf } from "#postgres/outbox/relayed.ts";
 import { type OutboxStatus, readOutboxStatus } from "#postgres/outbox/status.ts";
 import { type NextStep, repeat } from "#runtime/periodic.ts";
 import { type ProcessContext } from "#runtime/process.ts";
@@ -31,6 +32,8 @@ export interface OutboxSearch {
 export interface Outboxes extends Service {
   /** By id, in order of id. */
   readonly databases: ReadonlyMap<string, OutboxDatabase>;
+  /** Where the database of each outbox is, by id. */
+  readonly addresses: ReadonlyMap<string, string>;
   /** The latest check of each outbox that has been checked, by id. */
   readonly checks: ReadonlyMap<string, OutboxCheck>;
   /** Checks an outbox now. */
@@ -99,6 +102,7 @@ export function openOutboxes(
     name: "outboxes",
     ready: Promise.resolve(),
     databases: new Map(databases.map((db) => [db.id, db])),
+    addresses: new Map(config.outbox.outboxes.map(({ id, url }) => [id, addressOf(url)])),
     checks,
     check,
     async search(event, signal, timeoutMs = Infinity) {

@@ -3,6 +3,7 @@ import { formatEntryName, formatOutboxName, parseEntryName, parseOutboxName } fr
 import { recordedAttributes } from "#core/outbox/recorded-event.ts";
 import {
   type DiscardOutboxEntriesRequest,
+  type ForgetOutboxRequest,
   type OutboxAdminService,
   OutboxEntryState,
   type RequeueOutboxEntriesRequest,
@@ -15,6 +16,7 @@ import {
   type PoisonedSelection,
   resolvePoisoned,
 } from "#postgres/outbox/entries.ts";
+import { forgetDatabase, forgetOutbox, type RelayedDatabase } from "#postgres/outbox/relayed.ts";
 import { listWatchedTables } from "#postgres/outbox/watches.ts";
 import { auditOutcome } from "../audit/interceptor.ts";
 import { hasScope } from "../auth/auth.ts";
@@ -22,7 +24,14 @@ import { type AdminContext } from "../context.ts";
 import { invalidField, toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { readPage, rowTokens } from "../rpc/fields/pages.ts";
-import { toEntryMessage, toOutboxMessage } from "./mappers.ts";
+import { findAbandoned } from "./abandoned.ts";
+import {
+  type OutboxMessage,
+  toAbandonedMessage,
+  toEntryMessage,
+  toOutboxMessage,
+  toUnlistedMessage,
+} from "./mappers.ts";
 import { readResendRequest, toResendToken } from "./resend-request.ts";
 import { resendEntries } from "./resend.ts";
 
@@ -34,6 +43,7 @@ const STATES = ["PENDING", "PUBLISHED", "POISONED"] as const;
 const MAX_NAMES_IN_ERROR = 3;
 const RESEND_BUDGET_MS = 3_000;
 const RETRY_AFTER_MS = 1_000;
+const DATABASE_ID = /^-?\d{1,20}\/\d{1,10}$/;
 
 /** Implements weir.admin.v1.OutboxAdminService. */
 export function createOutboxAdmin(
@@ -41,13 +51,39 @@ export function createOutboxAdmin(
 ): ServiceImpl<typeof OutboxAdminService> {
   const { adminDatabase: database, adminLimiter: withPermit, outboxes, config } = server;
 
-  async function describe(db: OutboxDatabase): Promise<ReturnType<typeof toOutboxMessage>> {
+  async function describe(db: OutboxDatabase): Promise<OutboxMessage> {
     const check = await outboxes.check(db);
     if (check instanceof OutboxError) return toOutboxMessage(db.id, check);
     return db.transaction(listWatchedTables).then(
       (watchedTables) => toOutboxMessage(db.id, check, watchedTables),
       (error: OutboxError) => toOutboxMessage(db.id, error),
     );
+  }
+
+  /** Describes the outboxes whose ids are wanted, including those that have left WEIR_OUTBOXES, in order of id. */
+  async function describeAll(isWanted: (id: string) => boolean): Promise<OutboxMessage[]> {
+    const wanted = [...outboxes.databases.values()].filter(({ id }) => isWanted(id));
+    const listed = new Map(await Promise.all(wanted.map(async (db) => [db.id, await describe(db)] as const)));
+    const abandoned = await findAbandoned(database, outboxes);
+    const ids = [...new Set([...listed.keys(), ...abandoned.keys()])].filter(isWanted).toSorted();
+    return ids.map((id) => {
+      const databases = abandoned.get(id) ?? [];
+      const message = listed.get(id);
+      if (message === undefined) return toUnlistedMessage(id, databases);
+      return { ...message, abandonedDatabases: databases.map(toAbandonedMessage) };
+    });
+  }
+
+  async function forget({ name, databaseId }: ForgetOutboxRequest): Promise<RelayedDatabase[]> {
+    if (databaseId !== "") {
+      if (name === "" && DATABASE_ID.test(databaseId)) return forgetDatabase(database, databaseId);
+      const message = "Set either name, or database_id to a system identifier, a slash and an oid.";
+      throw invalidField("database_id", "INVALID_REQUEST", message);
+    }
+    const id = valueOf(parseOutboxName(name));
+    const forgotten = await forgetOutbox(database, id, outboxes.addresses.get(id));
+    if (forgotten.length > 0) return forgotten;
+    throw outboxes.databases.has(id) ? outboxInUse(id) : nothingToForget(id);
   }
 
   function withOutbox<T>(
@@ -80,11 +116,27 @@ export function createOutboxAdmin(
   return {
     listOutboxes: (_request, context) =>
       withPermit(context, async () => ({
-        outboxes: await Promise.all([...outboxes.databases.values()].map(describe)),
+        outboxes: await describeAll(() => true),
       })),
 
-    getOutbox: ({ name }, context) =>
-      withOutbox(valueOf(parseOutboxName(name)), context, async (db) => ({ outbox: await describe(db) })),
+    getOutbox({ name }, context) {
+      const id = valueOf(parseOutboxName(name));
+      return withPermit(context, async () => {
+        const [outbox] = await describeAll((each) => each === id);
+        if (outbox === undefined) throw outboxNotFound(id);
+        return { outbox };
+      });
+    },
+
+    forgetOutbox: (request, context) =>
+      withPermit(context, async () => {
+        const forgotten = await forget(request);
+        auditOutcome(context, {
+          count: forgotten.length,
+          outboxes: forgotten.map(({ outbox }) => formatOutboxName(outbox)),
+        });
+        return { databases: forgotten.map(toAbandonedMessage) };
+      }),
 
     listOutboxEntries(request, context) {
       const id = valueOf(parseOutboxName(request.parent, "parent"));
@@ -183,6 +235,22 @@ function outboxNotFound(id: string): Error {
     code: Code.NotFound,
     reason: "OUTBOX_NOT_FOUND",
     message: `${formatOutboxName(id)} was not found. Add it to the server's WEIR_OUTBOXES.`,
+  });
+}
+
+function nothingToForget(id: string): Error {
+  return toConnectError({
+    code: Code.NotFound,
+    reason: "OUTBOX_NOT_FOUND",
+    message: `${formatOutboxName(id)} was not found. It has never been relayed, or is forgotten already.`,
+  });
+}
+
+function outboxInUse(id: string): Error {
+  return toConnectError({
+    code: Code.FailedPrecondition,
+    reason: "OUTBOX_IN_USE",
+    message: `${formatOutboxName(id)} is still in use. Remove it from WEIR_OUTBOXES of the servers and workers, and then forget it.`,
   });
 }
 

@@ -82,6 +82,21 @@ describe("a new installation", () => {
 });
 
 describe("outboxes", () => {
+  it("shows an outbox that has left the settings, and forgets it", async () => {
+    await sql(
+      suite.weir,
+      `insert into admin.relayed_outbox (outbox, address, worker, is_own_database, relayed_at)
+      values ('billing', 'billing at db.example', 'gone', false, now() - interval '1h')`,
+    );
+    const page = await suite.open("outboxes");
+    await expectText(page, "It is no longer in WEIR_OUTBOXES.");
+    await page.getByRole("link", { name: "billing" }).click();
+    await expectText(page, "billing at db.example");
+    await button(page, "Forget…").click();
+    await confirm(page, "forget", "Forget");
+    await expect.poll(() => rows(page, "Outboxes").count()).toBe(1);
+  });
+
   it("inspects, requeues and discards poisoned entries", async () => {
     const record = "select weir.record_event('com.acme.order.placed', '/shop', $1, $2, $3, $4)";
     for (const id of ["bad-1", "bad-2"])

@@ -7,6 +7,7 @@ import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { type Role } from "../role.ts";
+import { createRelayHistory } from "./history.ts";
 import { createRelay } from "./relay.ts";
 
 /** How long a claim may outlast the publish timeout before PostgreSQL ends it and frees its keys for another relay. */
@@ -43,6 +44,7 @@ export function relayFeature(context: WorkerContext): Role {
       db: resources.use(db),
       target: { producer, topic, partitions, limits: config.limits, isOwnDatabase, tracer },
       listener: listen ? listener : undefined,
+      history: createRelayHistory({ db: context.db, outbox: db, url, isOwnDatabase, worker: workerId, log }),
       workerId,
       telemetry,
       log,

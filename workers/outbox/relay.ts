@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { publicTextOf } from "#core/public-text.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { BUCKETS, OUTBOX_CHANNEL } from "#core/outbox/tables-sql.ts";
+import { isUndefinedObject } from "#postgres/db/errors.ts";
 import { type Listener } from "#postgres/db/listener.ts";
 import { deleteExpiredEntries, RETENTION_BATCH } from "#postgres/outbox/retention.ts";
 import { peekOutbox, removeRelay, REPORT_INTERVAL_MS, reportRelay } from "#postgres/outbox/status.ts";
@@ -17,6 +18,7 @@ import {
 } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
+import { type RelayHistory } from "./history.ts";
 import { type PassOptions, retryDelay, runPass } from "./pass.ts";
 import { ADVANCE_INTERVAL_MS, createClaimPositions } from "./positions.ts";
 
@@ -24,6 +26,8 @@ import { ADVANCE_INTERVAL_MS, createClaimPositions } from "./positions.ts";
 export interface RelayOptions extends PassOptions {
   /** Of the outbox's database, or undefined to poll only. */
   readonly listener: Listener | undefined;
+  /** Absent if the relay runs without a Weir. */
+  readonly history?: RelayHistory;
   readonly workerId: string;
   /** The most entries in one claim. */
   readonly batchSize: number;
@@ -65,7 +69,13 @@ export function createRelay(options: RelayOptions): Relay {
   let slowPeekAt = -Infinity;
 
   const report = createPeriodicTask(`Reporting to ${name}`, REPORT_INTERVAL_MS, log, async () => {
-    await reportRelay(db, workerId, lastError);
+    try {
+      await reportRelay(db, workerId, lastError);
+    } catch (error) {
+      if (isUndefinedObject((error as Error).cause)) await options.history?.noteUninstalled();
+      throw error;
+    }
+    if (lastError === undefined) await options.history?.noteRelayed();
     return { waitMs: untilNextBeat(REPORT_INTERVAL_MS) };
   });
   const retention = createPeriodicTask(

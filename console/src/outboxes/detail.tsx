@@ -19,8 +19,9 @@ import { Segmented } from "../ui/forms/fields.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
+import { AbandonedNotice } from "./abandoned.tsx";
 import { PoisonedActions } from "./entry-actions.tsx";
-import { countsOf, RelayBadge, relayProblemOf } from "./status.tsx";
+import { countsOf, isUnlisted, RelayBadge, relayProblemOf } from "./status.tsx";
 import { WatchedTables } from "./watched-tables.tsx";
 
 const TABS = [
@@ -63,6 +64,7 @@ const PUBLISHED: Column<OutboxEntry> = {
 export function OutboxDetail({ name }: { readonly name: string }) {
   const query = useQuery(OutboxAdminService.method.getOutbox, { name }, LIVE);
   const current = query.data?.outbox;
+  const hasEntries = current === undefined ? query.error?.code !== Code.NotFound : !isUnlisted(current);
   return (
     <DetailPage
       title={idOf(name)}
@@ -70,7 +72,7 @@ export function OutboxDetail({ name }: { readonly name: string }) {
       status={current && <RelayBadge outbox={current} />}
     >
       <Loaded query={query}>{({ outbox }) => outbox && <Figures outbox={outbox} />}</Loaded>
-      {query.error?.code !== Code.NotFound && <Entries parent={name} />}
+      {hasEntries && <Entries parent={name} />}
       <WatchedTables tables={current?.watchedTables ?? []} />
     </DetailPage>
   );
@@ -83,6 +85,7 @@ function Figures({ outbox }: { readonly outbox: Outbox }) {
   return (
     <>
       {problem !== undefined && <Notice tone="danger">{problem}</Notice>}
+      {outbox.abandonedDatabases.length > 0 && <AbandonedNotice outbox={outbox} />}
       {pending !== undefined && poisoned !== undefined && (
         <div className="stats">
           <Stat

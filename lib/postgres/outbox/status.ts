@@ -69,6 +69,17 @@ function literal(text: string): string {
   return textFromUtf8(`decode('${Buffer.from(text).toString("hex")}', 'hex')`);
 }
 
+/** Returns those of these workers whose report is in the outbox, however old it is. */
+export async function findReports(db: OutboxDatabase, workers: readonly string[]): Promise<string[]> {
+  const { rows } = await db.transaction((tx) =>
+    tx.query<{ worker: string }>({
+      text: "select worker from weir.relays where worker = any ($1)",
+      values: [workers],
+    }),
+  );
+  return rows.map(({ worker }) => worker);
+}
+
 /** Removes the report of a worker that is stopping. */
 export async function removeRelay(db: OutboxDatabase, worker: string): Promise<void> {
   await db.transaction((tx) =>

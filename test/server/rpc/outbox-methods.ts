@@ -18,6 +18,7 @@ export const OUTBOX_METHODS: Readonly<Record<string, MethodCase>> = {
     { entries: [{ name }], dryRun: true },
   ],
   [`${SERVICE}/ResendOutboxEntries`]: [{ parent, since: "2026-01-01T00:00:00Z" }, { dryRun: true }],
+  [`${SERVICE}/ForgetOutbox`]: [{ databaseId: "1/1" }, {}],
   [`${SERVICE}/DiscardOutboxEntries`]: [
     { parent, names: [name] },
     { entries: [{ name }], dryRun: true },

@@ -348,6 +348,21 @@ COMMENT ON COLUMN admin.redrive.error IS 'A message that says why the redrive ha
 COMMENT ON COLUMN admin.redrive.counts IS 'The number of dead letters with each outcome.';
 COMMENT ON COLUMN admin.redrive.failures IS 'The number of consecutive failed chunks.';
 
+CREATE TABLE admin.relayed_outbox (
+    relayed_at timestamp with time zone DEFAULT now() NOT NULL,
+    is_own_database boolean NOT NULL,
+    outbox text NOT NULL,
+    address text NOT NULL,
+    database_id text,
+    worker text NOT NULL
+);
+COMMENT ON TABLE admin.relayed_outbox IS 'Each database from which a worker has relayed an outbox, until it is forgotten. It shows an outbox that has left WEIR_OUTBOXES.';
+COMMENT ON COLUMN admin.relayed_outbox.relayed_at IS 'When a working relay last reported.';
+COMMENT ON COLUMN admin.relayed_outbox.is_own_database IS 'The outbox has the URL of Weir''s own database, so Weir can read it without WEIR_OUTBOXES.';
+COMMENT ON COLUMN admin.relayed_outbox.address IS 'The database and the host in the outbox''s URL. It has no credentials.';
+COMMENT ON COLUMN admin.relayed_outbox.database_id IS 'The cluster''s system identifier and the database''s oid. Null if the relay may not read them.';
+COMMENT ON COLUMN admin.relayed_outbox.worker IS 'The worker that reported last.';
+
 CREATE TABLE admin.restore (
     id integer NOT NULL,
     held_at timestamp with time zone DEFAULT now() NOT NULL,
@@ -544,6 +559,9 @@ ALTER TABLE ONLY admin.outbox_check
 ALTER TABLE ONLY admin.redrive
     ADD CONSTRAINT redrive_pkey PRIMARY KEY (id);
 
+ALTER TABLE ONLY admin.relayed_outbox
+    ADD CONSTRAINT relayed_outbox_pkey PRIMARY KEY (outbox, address);
+
 ALTER TABLE ONLY admin.restore
     ADD CONSTRAINT restore_pkey PRIMARY KEY (id);
 
@@ -609,6 +627,7 @@ COMMENT ON INDEX admin.redrive_open_idx IS 'Finds the unfinished redrives, and a
 CREATE INDEX redrive_page_idx ON admin.redrive USING btree (started_at DESC, id);
 COMMENT ON INDEX admin.redrive_page_idx IS 'Lists the redrives, newest first.';
 COMMENT ON INDEX admin.redrive_pkey IS 'Finds a redrive by id.';
+COMMENT ON INDEX admin.relayed_outbox_pkey IS 'Finds the row that a relay''s report renews.';
 
 CREATE UNIQUE INDEX restore_held_idx ON admin.restore USING btree ((true)) WHERE (released_at IS NULL);
 COMMENT ON INDEX admin.restore_held_idx IS 'Finds the current hold, and allows only one.';

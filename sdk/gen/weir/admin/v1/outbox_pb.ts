@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/outbox.proto.
  */
 export const file_weir_admin_v1_outbox: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL2FkbWluL3YxL291dGJveC5wcm90bxINd2Vpci5hZG1pbi52MSKwAgoGT3V0Ym94EgwKBG5hbWUYASABKAkSDwoHcGVuZGluZxgCIAEoAxIQCghwb2lzb25lZBgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgtyZWxheV9zdGF0ZRgFIAEoDjIZLndlaXIuYWRtaW4udjEuUmVsYXlTdGF0ZRISCgpsYXN0X2Vycm9yGAYgASgJEg4KBnJlbGF5cxgHIAMoCRIzCg9sYXN0X3JlbGF5X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjMKDndhdGNoZWRfdGFibGVzGAkgAygLMhsud2Vpci5hZG1pbi52MS5XYXRjaGVkVGFibGUiuQEKDFdhdGNoZWRUYWJsZRINCgV0YWJsZRgBIAEoCRIOCgZzb3VyY2UYAiABKAkSEwoLdHlwZV9wcmVmaXgYAyABKAkSDwoHY29sdW1ucxgEIAMoCRIWCg5leGNlcHRfY29sdW1ucxgFIAMoCRISCgprZXlfY29sdW1uGAYgASgJEhQKDGNoYW5nZXNfb25seRgHIAEoCBIRCgltYXhfYnl0ZXMYCCABKAUSDwoHcHJvYmxlbRgJIAEoCSLuAwoLT3V0Ym94RW50cnkSDAoEbmFtZRgBIAEoCRINCgVldmVudBgCIAEoCRIuCgVzdGF0ZRgDIAEoDjIfLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnlTdGF0ZRIQCghmYWlsdXJlcxgEIAEoBRISCgpsYXN0X2Vycm9yGAUgASgJEgwKBHR5cGUYBiABKAkSDwoHc3ViamVjdBgHIAEoCRIWCglkYXRhX3NpemUYCCABKANIAIgBARIvCgtyZWNvcmRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNQoRbmV4dF9hdHRlbXB0X3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC3BvaXNvbl90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCgxwdWJsaXNoX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiYKCHBvc2l0aW9uGA0gASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhI0Cg5yZWNvcmRlZF9ldmVudBgOIAEoCzIcLndlaXIuYWRtaW4udjEuUmVjb3JkZWRFdmVudEIMCgpfZGF0YV9zaXplIrYBCg1SZWNvcmRlZEV2ZW50EkAKCmF0dHJpYnV0ZXMYASADKAsyLC53ZWlyLmFkbWluLnYxLlJlY29yZGVkRXZlbnQuQXR0cmlidXRlc0VudHJ5EhEKBGRhdGEYAiABKAxIAIgBARIUCgxkYXRhX29taXR0ZWQYAyABKAgaMQoPQXR0cmlidXRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCBwoFX2RhdGEiFQoTTGlzdE91dGJveGVzUmVxdWVzdCI/ChRMaXN0T3V0Ym94ZXNSZXNwb25zZRInCghvdXRib3hlcxgBIAMoCzIVLndlaXIuYWRtaW4udjEuT3V0Ym94IiAKEEdldE91dGJveFJlcXVlc3QSDAoEbmFtZRgBIAEoCSI6ChFHZXRPdXRib3hSZXNwb25zZRIlCgZvdXRib3gYASABKAsyFS53ZWlyLmFkbWluLnYxLk91dGJveCKBAQoYTGlzdE91dGJveEVudHJpZXNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRIuCgVzdGF0ZRgCIAEoDjIfLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnlTdGF0ZRIRCglwYWdlX3NpemUYAyABKAUSEgoKcGFnZV90b2tlbhgEIAEoCSJhChlMaXN0T3V0Ym94RW50cmllc1Jlc3BvbnNlEisKB2VudHJpZXMYASADKAsyGi53ZWlyLmFkbWluLnYxLk91dGJveEVudHJ5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIlChVHZXRPdXRib3hFbnRyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSJDChZHZXRPdXRib3hFbnRyeVJlc3BvbnNlEikKBWVudHJ5GAEgASgLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeSJ0ChtSZXF1ZXVlT3V0Ym94RW50cmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEg0KBW5hbWVzGAIgAygJEhQKDGFsbF9wb2lzb25lZBgDIAEoCBIUCgdkcnlfcnVuGAQgASgISACIAQFCCgoIX2RyeV9ydW4ibwocUmVxdWV1ZU91dGJveEVudHJpZXNSZXNwb25zZRIrCgdlbnRyaWVzGAEgAygLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeRIPCgdkcnlfcnVuGAIgASgIEhEKCXRydW5jYXRlZBgDIAEoCCJ0ChtEaXNjYXJkT3V0Ym94RW50cmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEg0KBW5hbWVzGAIgAygJEhQKDGFsbF9wb2lzb25lZBgDIAEoCBIUCgdkcnlfcnVuGAQgASgISACIAQFCCgoIX2RyeV9ydW4ibwocRGlzY2FyZE91dGJveEVudHJpZXNSZXNwb25zZRIrCgdlbnRyaWVzGAEgAygLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeRIPCgdkcnlfcnVuGAIgASgIEhEKCXRydW5jYXRlZBgDIAEoCCKNAQoaUmVzZW5kT3V0Ym94RW50cmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEikKBXNpbmNlGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgdkcnlfcnVuGAMgASgISACIAQESEgoKcGFnZV90b2tlbhgEIAEoCUIKCghfZHJ5X3J1biKhAQobUmVzZW5kT3V0Ym94RW50cmllc1Jlc3BvbnNlEg4KBnJlc2VudBgBIAEoAxIOCgZlcmFzZWQYAiABKAMSDwoHZXhwaXJlZBgDIAEoAxIQCgh3YXJuaW5ncxgEIAMoCRIPCgdkcnlfcnVuGAUgASgIEhcKD25leHRfcGFnZV90b2tlbhgGIAEoCRIVCg1kZWFkX2xldHRlcmVkGAcgASgDKpEBCgpSZWxheVN0YXRlEhsKF1JFTEFZX1NUQVRFX1VOU1BFQ0lGSUVEEAASFwoTUkVMQVlfU1RBVEVfUlVOTklORxABEhcKE1JFTEFZX1NUQVRFX0ZBSUxJTkcQAhIXChNSRUxBWV9TVEFURV9TVE9QUEVEEAMSGwoXUkVMQVlfU1RBVEVfVU5BVkFJTEFCTEUQBCqZAQoQT3V0Ym94RW50cnlTdGF0ZRIiCh5PVVRCT1hfRU5UUllfU1RBVEVfVU5TUEVDSUZJRUQQABIeChpPVVRCT1hfRU5UUllfU1RBVEVfUEVORElORxABEiAKHE9VVEJPWF9FTlRSWV9TVEFURV9QVUJMSVNIRUQQAhIfChtPVVRCT1hfRU5UUllfU1RBVEVfUE9JU09ORUQQAzLVBgoST3V0Ym94QWRtaW5TZXJ2aWNlEmoKDExpc3RPdXRib3hlcxIiLndlaXIuYWRtaW4udjEuTGlzdE91dGJveGVzUmVxdWVzdBojLndlaXIuYWRtaW4udjEuTGlzdE91dGJveGVzUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkEmEKCUdldE91dGJveBIfLndlaXIuYWRtaW4udjEuR2V0T3V0Ym94UmVxdWVzdBogLndlaXIuYWRtaW4udjEuR2V0T3V0Ym94UmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkEnkKEUxpc3RPdXRib3hFbnRyaWVzEicud2Vpci5hZG1pbi52MS5MaXN0T3V0Ym94RW50cmllc1JlcXVlc3QaKC53ZWlyLmFkbWluLnYxLkxpc3RPdXRib3hFbnRyaWVzUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkEnAKDkdldE91dGJveEVudHJ5EiQud2Vpci5hZG1pbi52MS5HZXRPdXRib3hFbnRyeVJlcXVlc3QaJS53ZWlyLmFkbWluLnYxLkdldE91dGJveEVudHJ5UmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkEoABChRSZXF1ZXVlT3V0Ym94RW50cmllcxIqLndlaXIuYWRtaW4udjEuUmVxdWV1ZU91dGJveEVudHJpZXNSZXF1ZXN0Gisud2Vpci5hZG1pbi52MS5SZXF1ZXVlT3V0Ym94RW50cmllc1Jlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGUSfQoTUmVzZW5kT3V0Ym94RW50cmllcxIpLndlaXIuYWRtaW4udjEuUmVzZW5kT3V0Ym94RW50cmllc1JlcXVlc3QaKi53ZWlyLmFkbWluLnYxLlJlc2VuZE91dGJveEVudHJpZXNSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEoABChREaXNjYXJkT3V0Ym94RW50cmllcxIqLndlaXIuYWRtaW4udjEuRGlzY2FyZE91dGJveEVudHJpZXNSZXF1ZXN0Gisud2Vpci5hZG1pbi52MS5EaXNjYXJkT3V0Ym94RW50cmllc1Jlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGViBnByb3RvMw", [file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL2FkbWluL3YxL291dGJveC5wcm90bxINd2Vpci5hZG1pbi52MSLvAgoGT3V0Ym94EgwKBG5hbWUYASABKAkSDwoHcGVuZGluZxgCIAEoAxIQCghwb2lzb25lZBgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgtyZWxheV9zdGF0ZRgFIAEoDjIZLndlaXIuYWRtaW4udjEuUmVsYXlTdGF0ZRISCgpsYXN0X2Vycm9yGAYgASgJEg4KBnJlbGF5cxgHIAMoCRIzCg9sYXN0X3JlbGF5X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjMKDndhdGNoZWRfdGFibGVzGAkgAygLMhsud2Vpci5hZG1pbi52MS5XYXRjaGVkVGFibGUSPQoTYWJhbmRvbmVkX2RhdGFiYXNlcxgKIAMoCzIgLndlaXIuYWRtaW4udjEuQWJhbmRvbmVkRGF0YWJhc2UiWQoRQWJhbmRvbmVkRGF0YWJhc2USDwoHYWRkcmVzcxgBIAEoCRIzCg9sYXN0X3JlbGF5X3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIrkBCgxXYXRjaGVkVGFibGUSDQoFdGFibGUYASABKAkSDgoGc291cmNlGAIgASgJEhMKC3R5cGVfcHJlZml4GAMgASgJEg8KB2NvbHVtbnMYBCADKAkSFgoOZXhjZXB0X2NvbHVtbnMYBSADKAkSEgoKa2V5X2NvbHVtbhgGIAEoCRIUCgxjaGFuZ2VzX29ubHkYByABKAgSEQoJbWF4X2J5dGVzGAggASgFEg8KB3Byb2JsZW0YCSABKAki7gMKC091dGJveEVudHJ5EgwKBG5hbWUYASABKAkSDQoFZXZlbnQYAiABKAkSLgoFc3RhdGUYAyABKA4yHy53ZWlyLmFkbWluLnYxLk91dGJveEVudHJ5U3RhdGUSEAoIZmFpbHVyZXMYBCABKAUSEgoKbGFzdF9lcnJvchgFIAEoCRIMCgR0eXBlGAYgASgJEg8KB3N1YmplY3QYByABKAkSFgoJZGF0YV9zaXplGAggASgDSACIAQESLwoLcmVjb3JkX3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjUKEW5leHRfYXR0ZW1wdF90aW1lGAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtwb2lzb25fdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMAoMcHVibGlzaF90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCghwb3NpdGlvbhgNIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SNAoOcmVjb3JkZWRfZXZlbnQYDiABKAsyHC53ZWlyLmFkbWluLnYxLlJlY29yZGVkRXZlbnRCDAoKX2RhdGFfc2l6ZSK2AQoNUmVjb3JkZWRFdmVudBJACgphdHRyaWJ1dGVzGAEgAygLMiwud2Vpci5hZG1pbi52MS5SZWNvcmRlZEV2ZW50LkF0dHJpYnV0ZXNFbnRyeRIRCgRkYXRhGAIgASgMSACIAQESFAoMZGF0YV9vbWl0dGVkGAMgASgIGjEKD0F0dHJpYnV0ZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgcKBV9kYXRhIhUKE0xpc3RPdXRib3hlc1JlcXVlc3QiPwoUTGlzdE91dGJveGVzUmVzcG9uc2USJwoIb3V0Ym94ZXMYASADKAsyFS53ZWlyLmFkbWluLnYxLk91dGJveCIgChBHZXRPdXRib3hSZXF1ZXN0EgwKBG5hbWUYASABKAkiOgoRR2V0T3V0Ym94UmVzcG9uc2USJQoGb3V0Ym94GAEgASgLMhUud2Vpci5hZG1pbi52MS5PdXRib3gigQEKGExpc3RPdXRib3hFbnRyaWVzUmVxdWVzdBIOCgZwYXJlbnQYASABKAkSLgoFc3RhdGUYAiABKA4yHy53ZWlyLmFkbWluLnYxLk91dGJveEVudHJ5U3RhdGUSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkiYQoZTGlzdE91dGJveEVudHJpZXNSZXNwb25zZRIrCgdlbnRyaWVzGAEgAygLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiJQoVR2V0T3V0Ym94RW50cnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiQwoWR2V0T3V0Ym94RW50cnlSZXNwb25zZRIpCgVlbnRyeRgBIAEoCzIaLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnkidAobUmVxdWV1ZU91dGJveEVudHJpZXNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRINCgVuYW1lcxgCIAMoCRIUCgxhbGxfcG9pc29uZWQYAyABKAgSFAoHZHJ5X3J1bhgEIAEoCEgAiAEBQgoKCF9kcnlfcnVuIm8KHFJlcXVldWVPdXRib3hFbnRyaWVzUmVzcG9uc2USKwoHZW50cmllcxgBIAMoCzIaLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnkSDwoHZHJ5X3J1bhgCIAEoCBIRCgl0cnVuY2F0ZWQYAyABKAgidAobRGlzY2FyZE91dGJveEVudHJpZXNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRINCgVuYW1lcxgCIAMoCRIUCgxhbGxfcG9pc29uZWQYAyABKAgSFAoHZHJ5X3J1bhgEIAEoCEgAiAEBQgoKCF9kcnlfcnVuIm8KHERpc2NhcmRPdXRib3hFbnRyaWVzUmVzcG9uc2USKwoHZW50cmllcxgBIAMoCzIaLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnkSDwoHZHJ5X3J1bhgCIAEoCBIRCgl0cnVuY2F0ZWQYAyABKAgijQEKGlJlc2VuZE91dGJveEVudHJpZXNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRIpCgVzaW5jZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoHZHJ5X3J1bhgDIAEoCEgAiAEBEhIKCnBhZ2VfdG9rZW4YBCABKAlCCgoIX2RyeV9ydW4ioQEKG1Jlc2VuZE91dGJveEVudHJpZXNSZXNwb25zZRIOCgZyZXNlbnQYASABKAMSDgoGZXJhc2VkGAIgASgDEg8KB2V4cGlyZWQYAyABKAMSEAoId2FybmluZ3MYBCADKAkSDwoHZHJ5X3J1bhgFIAEoCBIXCg9uZXh0X3BhZ2VfdG9rZW4YBiABKAkSFQoNZGVhZF9sZXR0ZXJlZBgHIAEoAyI4ChNGb3JnZXRPdXRib3hSZXF1ZXN0EgwKBG5hbWUYASABKAkSEwoLZGF0YWJhc2VfaWQYAiABKAkiSwoURm9yZ2V0T3V0Ym94UmVzcG9uc2USMwoJZGF0YWJhc2VzGAEgAygLMiAud2Vpci5hZG1pbi52MS5BYmFuZG9uZWREYXRhYmFzZSqRAQoKUmVsYXlTdGF0ZRIbChdSRUxBWV9TVEFURV9VTlNQRUNJRklFRBAAEhcKE1JFTEFZX1NUQVRFX1JVTk5JTkcQARIXChNSRUxBWV9TVEFURV9GQUlMSU5HEAISFwoTUkVMQVlfU1RBVEVfU1RPUFBFRBADEhsKF1JFTEFZX1NUQVRFX1VOQVZBSUxBQkxFEAQqmQEKEE91dGJveEVudHJ5U3RhdGUSIgoeT1VUQk9YX0VOVFJZX1NUQVRFX1VOU1BFQ0lGSUVEEAASHgoaT1VUQk9YX0VOVFJZX1NUQVRFX1BFTkRJTkcQARIgChxPVVRCT1hfRU5UUllfU1RBVEVfUFVCTElTSEVEEAISHwobT1VUQk9YX0VOVFJZX1NUQVRFX1BPSVNPTkVEEAMyvwcKEk91dGJveEFkbWluU2VydmljZRJqCgxMaXN0T3V0Ym94ZXMSIi53ZWlyLmFkbWluLnYxLkxpc3RPdXRib3hlc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RPdXRib3hlc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJhCglHZXRPdXRib3gSHy53ZWlyLmFkbWluLnYxLkdldE91dGJveFJlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkdldE91dGJveFJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJ5ChFMaXN0T3V0Ym94RW50cmllcxInLndlaXIuYWRtaW4udjEuTGlzdE91dGJveEVudHJpZXNSZXF1ZXN0Gigud2Vpci5hZG1pbi52MS5MaXN0T3V0Ym94RW50cmllc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJwCg5HZXRPdXRib3hFbnRyeRIkLndlaXIuYWRtaW4udjEuR2V0T3V0Ym94RW50cnlSZXF1ZXN0GiUud2Vpci5hZG1pbi52MS5HZXRPdXRib3hFbnRyeVJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBKAAQoUUmVxdWV1ZU91dGJveEVudHJpZXMSKi53ZWlyLmFkbWluLnYxLlJlcXVldWVPdXRib3hFbnRyaWVzUmVxdWVzdBorLndlaXIuYWRtaW4udjEuUmVxdWV1ZU91dGJveEVudHJpZXNSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEn0KE1Jlc2VuZE91dGJveEVudHJpZXMSKS53ZWlyLmFkbWluLnYxLlJlc2VuZE91dGJveEVudHJpZXNSZXF1ZXN0Gioud2Vpci5hZG1pbi52MS5SZXNlbmRPdXRib3hFbnRyaWVzUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZRKAAQoURGlzY2FyZE91dGJveEVudHJpZXMSKi53ZWlyLmFkbWluLnYxLkRpc2NhcmRPdXRib3hFbnRyaWVzUmVxdWVzdBorLndlaXIuYWRtaW4udjEuRGlzY2FyZE91dGJveEVudHJpZXNSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEmgKDEZvcmdldE91dGJveBIiLndlaXIuYWRtaW4udjEuRm9yZ2V0T3V0Ym94UmVxdWVzdBojLndlaXIuYWRtaW4udjEuRm9yZ2V0T3V0Ym94UmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * A transactional outbox in an application's database.
@@ -85,6 +85,15 @@ export type Outbox = Message<"weir.admin.v1.Outbox"> & {
    * @generated from field: repeated weir.admin.v1.WatchedTable watched_tables = 9;
    */
   watchedTables: WatchedTable[];
+
+  /**
+   * The databases to which WEIR_OUTBOXES no longer leads, and that no worker has relayed for a minute, newest first. Entries
+   * may be waiting there. If the relay state is UNAVAILABLE, the outbox has left the setting. If it is RUNNING, the outbox
+   * has another database now. In the other states, the list is empty.
+   *
+   * @generated from field: repeated weir.admin.v1.AbandonedDatabase abandoned_databases = 10;
+   */
+  abandonedDatabases: AbandonedDatabase[];
 };
 
 /**
@@ -93,6 +102,34 @@ export type Outbox = Message<"weir.admin.v1.Outbox"> & {
  */
 export const OutboxSchema: GenMessage<Outbox> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_outbox, 0);
+
+/**
+ * A database from which an outbox used to be relayed.
+ *
+ * @generated from message weir.admin.v1.AbandonedDatabase
+ */
+export type AbandonedDatabase = Message<"weir.admin.v1.AbandonedDatabase"> & {
+  /**
+   * The database and its host, such as "shop at db.example:5432".
+   *
+   * @generated from field: string address = 1;
+   */
+  address: string;
+
+  /**
+   * When a working relay last reported.
+   *
+   * @generated from field: google.protobuf.Timestamp last_relay_time = 2;
+   */
+  lastRelayTime?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message weir.admin.v1.AbandonedDatabase.
+ * Use `create(AbandonedDatabaseSchema)` to create a new message.
+ */
+export const AbandonedDatabaseSchema: GenMessage<AbandonedDatabase> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_outbox, 1);
 
 /**
  * A table whose changes are recorded in an outbox (change data capture), with the arguments that weir.watch_table was
@@ -170,7 +207,7 @@ export type WatchedTable = Message<"weir.admin.v1.WatchedTable"> & {
  * Use `create(WatchedTableSchema)` to create a new message.
  */
 export const WatchedTableSchema: GenMessage<WatchedTable> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 1);
+  messageDesc(file_weir_admin_v1_outbox, 2);
 
 /**
  * One recorded event in an outbox.
@@ -282,7 +319,7 @@ export type OutboxEntry = Message<"weir.admin.v1.OutboxEntry"> & {
  * Use `create(OutboxEntrySchema)` to create a new message.
  */
 export const OutboxEntrySchema: GenMessage<OutboxEntry> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 2);
+  messageDesc(file_weir_admin_v1_outbox, 3);
 
 /**
  * An event exactly as it was recorded in an outbox. It is not necessarily a valid CloudEvent.
@@ -317,7 +354,7 @@ export type RecordedEvent = Message<"weir.admin.v1.RecordedEvent"> & {
  * Use `create(RecordedEventSchema)` to create a new message.
  */
 export const RecordedEventSchema: GenMessage<RecordedEvent> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 3);
+  messageDesc(file_weir_admin_v1_outbox, 4);
 
 /**
  * The request of ListOutboxes.
@@ -332,7 +369,7 @@ export type ListOutboxesRequest = Message<"weir.admin.v1.ListOutboxesRequest"> &
  * Use `create(ListOutboxesRequestSchema)` to create a new message.
  */
 export const ListOutboxesRequestSchema: GenMessage<ListOutboxesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 4);
+  messageDesc(file_weir_admin_v1_outbox, 5);
 
 /**
  * The response of ListOutboxes.
@@ -353,7 +390,7 @@ export type ListOutboxesResponse = Message<"weir.admin.v1.ListOutboxesResponse">
  * Use `create(ListOutboxesResponseSchema)` to create a new message.
  */
 export const ListOutboxesResponseSchema: GenMessage<ListOutboxesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 5);
+  messageDesc(file_weir_admin_v1_outbox, 6);
 
 /**
  * The request of GetOutbox.
@@ -374,7 +411,7 @@ export type GetOutboxRequest = Message<"weir.admin.v1.GetOutboxRequest"> & {
  * Use `create(GetOutboxRequestSchema)` to create a new message.
  */
 export const GetOutboxRequestSchema: GenMessage<GetOutboxRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 6);
+  messageDesc(file_weir_admin_v1_outbox, 7);
 
 /**
  * The response of GetOutbox.
@@ -395,7 +432,7 @@ export type GetOutboxResponse = Message<"weir.admin.v1.GetOutboxResponse"> & {
  * Use `create(GetOutboxResponseSchema)` to create a new message.
  */
 export const GetOutboxResponseSchema: GenMessage<GetOutboxResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 7);
+  messageDesc(file_weir_admin_v1_outbox, 8);
 
 /**
  * The request of ListOutboxEntries.
@@ -437,7 +474,7 @@ export type ListOutboxEntriesRequest = Message<"weir.admin.v1.ListOutboxEntriesR
  * Use `create(ListOutboxEntriesRequestSchema)` to create a new message.
  */
 export const ListOutboxEntriesRequestSchema: GenMessage<ListOutboxEntriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 8);
+  messageDesc(file_weir_admin_v1_outbox, 9);
 
 /**
  * A page of outbox entries.
@@ -465,7 +502,7 @@ export type ListOutboxEntriesResponse = Message<"weir.admin.v1.ListOutboxEntries
  * Use `create(ListOutboxEntriesResponseSchema)` to create a new message.
  */
 export const ListOutboxEntriesResponseSchema: GenMessage<ListOutboxEntriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 9);
+  messageDesc(file_weir_admin_v1_outbox, 10);
 
 /**
  * The request of GetOutboxEntry.
@@ -486,7 +523,7 @@ export type GetOutboxEntryRequest = Message<"weir.admin.v1.GetOutboxEntryRequest
  * Use `create(GetOutboxEntryRequestSchema)` to create a new message.
  */
 export const GetOutboxEntryRequestSchema: GenMessage<GetOutboxEntryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 10);
+  messageDesc(file_weir_admin_v1_outbox, 11);
 
 /**
  * The response of GetOutboxEntry.
@@ -507,7 +544,7 @@ export type GetOutboxEntryResponse = Message<"weir.admin.v1.GetOutboxEntryRespon
  * Use `create(GetOutboxEntryResponseSchema)` to create a new message.
  */
 export const GetOutboxEntryResponseSchema: GenMessage<GetOutboxEntryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 11);
+  messageDesc(file_weir_admin_v1_outbox, 12);
 
 /**
  * The request of RequeueOutboxEntries.
@@ -549,7 +586,7 @@ export type RequeueOutboxEntriesRequest = Message<"weir.admin.v1.RequeueOutboxEn
  * Use `create(RequeueOutboxEntriesRequestSchema)` to create a new message.
  */
 export const RequeueOutboxEntriesRequestSchema: GenMessage<RequeueOutboxEntriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 12);
+  messageDesc(file_weir_admin_v1_outbox, 13);
 
 /**
  * The response of RequeueOutboxEntries.
@@ -584,7 +621,7 @@ export type RequeueOutboxEntriesResponse = Message<"weir.admin.v1.RequeueOutboxE
  * Use `create(RequeueOutboxEntriesResponseSchema)` to create a new message.
  */
 export const RequeueOutboxEntriesResponseSchema: GenMessage<RequeueOutboxEntriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 13);
+  messageDesc(file_weir_admin_v1_outbox, 14);
 
 /**
  * The request of DiscardOutboxEntries.
@@ -626,7 +663,7 @@ export type DiscardOutboxEntriesRequest = Message<"weir.admin.v1.DiscardOutboxEn
  * Use `create(DiscardOutboxEntriesRequestSchema)` to create a new message.
  */
 export const DiscardOutboxEntriesRequestSchema: GenMessage<DiscardOutboxEntriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 14);
+  messageDesc(file_weir_admin_v1_outbox, 15);
 
 /**
  * The response of DiscardOutboxEntries.
@@ -661,7 +698,7 @@ export type DiscardOutboxEntriesResponse = Message<"weir.admin.v1.DiscardOutboxE
  * Use `create(DiscardOutboxEntriesResponseSchema)` to create a new message.
  */
 export const DiscardOutboxEntriesResponseSchema: GenMessage<DiscardOutboxEntriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 15);
+  messageDesc(file_weir_admin_v1_outbox, 16);
 
 /**
  * The request of ResendOutboxEntries.
@@ -703,7 +740,7 @@ export type ResendOutboxEntriesRequest = Message<"weir.admin.v1.ResendOutboxEntr
  * Use `create(ResendOutboxEntriesRequestSchema)` to create a new message.
  */
 export const ResendOutboxEntriesRequestSchema: GenMessage<ResendOutboxEntriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 16);
+  messageDesc(file_weir_admin_v1_outbox, 17);
 
 /**
  * The response of ResendOutboxEntries. The counts are those of this call alone.
@@ -767,7 +804,57 @@ export type ResendOutboxEntriesResponse = Message<"weir.admin.v1.ResendOutboxEnt
  * Use `create(ResendOutboxEntriesResponseSchema)` to create a new message.
  */
 export const ResendOutboxEntriesResponseSchema: GenMessage<ResendOutboxEntriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 17);
+  messageDesc(file_weir_admin_v1_outbox, 18);
+
+/**
+ * The request of ForgetOutbox.
+ *
+ * @generated from message weir.admin.v1.ForgetOutboxRequest
+ */
+export type ForgetOutboxRequest = Message<"weir.admin.v1.ForgetOutboxRequest"> & {
+  /**
+   * The outbox's name, "outboxes/{id}". Set either this or database_id.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * Forgets this database, whichever outbox it belonged to. It is the system_identifier from pg_control_system(), a slash
+   * and the database's oid. A database that Weir does not know is no error. `weir outbox uninstall` sets this field.
+   *
+   * @generated from field: string database_id = 2;
+   */
+  databaseId: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.ForgetOutboxRequest.
+ * Use `create(ForgetOutboxRequestSchema)` to create a new message.
+ */
+export const ForgetOutboxRequestSchema: GenMessage<ForgetOutboxRequest> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_outbox, 19);
+
+/**
+ * The response of ForgetOutbox.
+ *
+ * @generated from message weir.admin.v1.ForgetOutboxResponse
+ */
+export type ForgetOutboxResponse = Message<"weir.admin.v1.ForgetOutboxResponse"> & {
+  /**
+   * The databases that were forgotten.
+   *
+   * @generated from field: repeated weir.admin.v1.AbandonedDatabase databases = 1;
+   */
+  databases: AbandonedDatabase[];
+};
+
+/**
+ * Describes the message weir.admin.v1.ForgetOutboxResponse.
+ * Use `create(ForgetOutboxResponseSchema)` to create a new message.
+ */
+export const ForgetOutboxResponseSchema: GenMessage<ForgetOutboxResponse> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_outbox, 20);
 
 /**
  * Whether an outbox is being relayed.
@@ -879,6 +966,7 @@ export const OutboxEntryStateSchema: GenEnum<OutboxEntryState> = /*@__PURE__*/
  *
  * An outbox is a table in an application's own database. The application records events there in its own transactions,
  * and workers with the relay role publish them. This service covers the outboxes named in WEIR_OUTBOXES.
+ * ListOutboxes, GetOutbox and ForgetOutbox also cover an outbox that has left that setting and is no longer relayed.
  *
  * Errors for every method:
  * - INVALID_ARGUMENT with a violation for each invalid field.
@@ -974,6 +1062,19 @@ export const OutboxAdminService: GenService<{
     methodKind: "unary";
     input: typeof DiscardOutboxEntriesRequestSchema;
     output: typeof DiscardOutboxEntriesResponseSchema;
+  },
+  /**
+   * Forgets the databases from which an outbox was relayed, and to which WEIR_OUTBOXES no longer leads. That ends the
+   * problem OUTBOX_NOT_RELAYED for them. No entry is changed, and Weir remembers a database again if a worker relays it.
+   *
+   * Errors: FAILED_PRECONDITION (OUTBOX_IN_USE) if WEIR_OUTBOXES names the outbox, and it has had no other database.
+   *
+   * @generated from rpc weir.admin.v1.OutboxAdminService.ForgetOutbox
+   */
+  forgetOutbox: {
+    methodKind: "unary";
+    input: typeof ForgetOutboxRequestSchema;
+    output: typeof ForgetOutboxResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_weir_admin_v1_outbox, 0);
