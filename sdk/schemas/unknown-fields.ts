@@ -1,6 +1,7 @@
 import { findLargeNumbers, parseKeepingDigits } from "./integers.ts";
 import { hasAllOf } from "./outputs.ts";
 import { createProbe, type Probe } from "./probe.ts";
+import { rejectRemovedFields } from "./removed-fields.ts";
 import type { StandardSchema } from "./schema.ts";
 import { shapeOf } from "./shapes/read.ts";
 import { readStandard } from "./standard.ts";
@@ -14,6 +15,8 @@ import { declarationOf, findSuspects, type Suspect } from "./suspects.ts";
 //   declared, but after a preprocess         sent                     left out, since the preprocess has dropped it
 //   undeclared                               sent                     left out
 //   disputed by a union, or merely allowed   sent                     refused, since it may be a field or a secret
+//
+// Afterwards, removed-fields.ts refuses a declared key that the schema's own pipe or transform removes.
 
 /** Each group of suspects costs a validation. */
 const MAX_GROUPS = 1_000;
@@ -52,6 +55,7 @@ export function withoutUnknownFields(
     // A field that a transform has renamed can have unknown keys of its own.
     suspects = kept.flatMap((suspect) => findSuspects(suspect.value, suspect));
   }
+  rejectRemovedFields(schema, input, output);
   return { text: probe.remainingText(), paths: [...paths] };
 }
 

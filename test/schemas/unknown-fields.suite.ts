@@ -35,6 +35,7 @@ export interface Kit {
 export const passwordHash = "SECRET";
 export const WIDER_FIRST = "put the wider branch first";
 export const NOT_SHOWN = "does not show whether it is a field";
+export const REMOVED = "the schema declares this";
 
 /** An output that the SDK cannot look into. */
 export class Opaque {
@@ -115,13 +116,19 @@ export function testUnknownFields(
     });
   });
 
-  test("a field is sent although a transform ignores or hides it", () => {
+  test("a field is sent although a transform turns its object into another kind of value", () => {
     const { sent, transform, record, string, wide } = tools();
     const data = { id: "1", currency: "JPY" };
     for (const change of [(value: typeof data) => value.id, (value: unknown) => new Opaque(value)]) {
       expect(sent(transform(wide, change), { ...data, passwordHash })).toEqual(data);
       expect(sent(transform(record(string), change), data)).toEqual(data);
     }
+  });
+
+  test("a field that a transform removes from its object is refused", () => {
+    const { sent, transform, wide } = tools();
+    const schema = transform(wide, ({ id }) => ({ id }));
+    expect(() => sent(schema, { id: "1", currency: "JPY" })).toThrow(`data.currency: ${REMOVED}`);
   });
 
   test("a column is left out although a transform adds a key of that name", () => {

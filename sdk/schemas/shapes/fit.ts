@@ -82,7 +82,8 @@ export function findRespelled(name: string, names: Iterable<string>): string | u
   return undefined;
 }
 
-function lettersOf(name: string): string {
+/** A name without its case and separators. */
+export function lettersOf(name: string): string {
   return name.replaceAll(/[-_ ]/g, "").toLowerCase();
 }
 

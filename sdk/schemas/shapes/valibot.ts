@@ -31,7 +31,8 @@ export interface ValibotSchema extends StandardSchema {
   getter(input: unknown): ValibotSchema;
 }
 
-const SKIPPED_KEYS = new Set(["__proto__", "prototype", "constructor"]);
+/** The keys that Valibot leaves out of the output of a record. */
+export const SKIPPED_KEYS: ReadonlySet<string> = new Set(["__proto__", "prototype", "constructor"]);
 
 /** Reads the structure of a schema of Valibot. */
 export const shapeOfValibot: (schema: ValibotSchema) => Shape = cached((schema) => {

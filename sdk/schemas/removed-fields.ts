@@ -1,0 +1,189 @@
+import { childPath } from "./path.ts";
+import type { StandardSchema } from "./schema.ts";
+import { lettersOf } from "./shapes/fit.ts";
+import { SKIPPED_KEYS } from "./shapes/valibot.ts";
+import { type Container, isContainer } from "./walk.ts";
+
+// A schema can declare a field and then remove it in a pipe or a transform. That may be a reader's convenience or a writer's
+// redaction, so the field can be neither sent nor left out. An object has lost a field if its output has fewer keys, and
+// fewer values too. For the input `{ id, hash }`:
+//
+//   Output                   Keys    Values
+//   { id }                   fewer   fewer    removed
+//   null                     fewer   fewer    removed
+//   { userId, digest }       same    same     renamed
+//   { user: { id, hash } }   fewer   same     wrapped
+//   a string, or a Map                        not comparable
+//
+// Only keys are compared, and a list counts as one value, so that a program does not start to fail when its values change.
+
+/** Stands for every index in a path. */
+const ANY_ITEM = Symbol();
+
+/** The keys that lead to a removed field. */
+type Path = readonly (string | typeof ANY_ITEM)[];
+
+/** Lists the keys of an object that count in a comparison. */
+type KeysOf = (object: Container) => readonly string[];
+
+/**
+ * Throws an Error with the path of a field that is about to be sent, although the schema removes it from its output.
+ *
+ * @param sent the parsed JSON, in which a key that is left out has the value undefined.
+ */
+export function rejectRemovedFields(schema: StandardSchema, sent: unknown, output: unknown): void {
+  const { vendor } = schema["~standard"] as { readonly vendor?: string };
+  // A library leaves these keys out of every output, so their absence says nothing about the schema.
+  const isSkipped = (key: string): boolean =>
+    vendor === "valibot" ? SKIPPED_KEYS.has(key) : key === "__proto__";
+  const sentKeysOf: KeysOf = (object) =>
+    Object.keys(object).filter((key) => object[key] !== undefined && !isSkipped(key));
+  const path = findRemoved(sent, output, sentKeysOf);
+  if (path === undefined) return;
+  const text = path.reduce<string>(
+    (parent, key) => (key === ANY_ITEM ? `${parent}[*]` : childPath(parent, key)),
+    "data",
+  );
+  throw new Error(
+    `${text}: the schema declares this field, but its pipe, transform or catch removes it, so it may be private. To keep it private, leave it out of the schema with omit or pick. To send it, publish with the schema from before that step.`,
+  );
+}
+
+function findRemoved(sent: unknown, output: unknown, sentKeysOf: KeysOf): Path | undefined {
+  if (!isContainer(sent) || sent === output) return undefined;
+  if (isNothing(output)) return sizeOf(sent, sentKeysOf).keys > 0 ? [] : undefined;
+  if (Array.isArray(sent)) {
+    const path = Array.isArray(output) ? findInList(sent, output, sentKeysOf) : undefined;
+    return path && [ANY_ITEM, ...path];
+  }
+  return isPlainObject(output) ? findInObject(sent, output, sentKeysOf) : undefined;
+}
+
+function findInObject(sent: Container, output: Container, sentKeysOf: KeysOf): Path | undefined {
+  const lost: string[] = [];
+  for (const key of sentKeysOf(sent)) {
+    if (Object.hasOwn(output, key)) {
+      const path = findRemoved(sent[key], output[key], sentKeysOf);
+      if (path !== undefined) return [key, ...path];
+    } else lost.push(key);
+  }
+  if (lost.length === 0) return undefined;
+
+  const gained = Object.keys(output).filter((key) => !isSent(sent, key));
+  const newNames = findNewNames(lost, gained);
+  if (lost.length > gained.length && countAddedValues(sent, output, sentKeysOf) < 0)
+    return [lost.find((key) => !newNames.has(key)) ?? lost[0]!];
+  for (const [key, newName] of newNames) {
+    const path = findRemoved(sent[key], output[newName], sentKeysOf);
+    if (path !== undefined) return [key, ...path];
+  }
+  return undefined;
+}
+
+/** Maps each lost key to its name in the output, if that is another spelling of it, or the only candidate. */
+function findNewNames(lost: readonly string[], gained: readonly string[]): Map<string, string> {
+  if (lost.length === 1 && gained.length === 1) return new Map([[lost[0]!, gained[0]!]]);
+  const bySpelling = Map.groupBy(gained, lettersOf);
+  const newNames = new Map<string, string>();
+  for (const key of lost) {
+    const candidates = bySpelling.get(lettersOf(key));
+    if (candidates?.length === 1) newNames.set(key, candidates[0]!);
+  }
+  return newNames;
+}
+
+/** A transform may sort, filter or extend a list, so an item's output need not be at the item's index. */
+function findInList(
+  sent: readonly unknown[],
+  output: readonly unknown[],
+  sentKeysOf: KeysOf,
+): Path | undefined {
+  const compare = (item: unknown, itemOutput: unknown): Path | undefined =>
+    findRemoved(item, itemOutput, sentKeysOf);
+  if (sent.length < output.length) return findUnmatched(sent, output, compare);
+  if (sent.length > output.length) {
+    // A null has no field to lose, so it would pass for the origin of every output.
+    const origins = sent.filter((item) => item !== null);
+    const outputs = output.filter((item) => !isNothing(item));
+    return findUnmatched(outputs, origins, (itemOutput, item) => compare(item, itemOutput));
+  }
+
+  for (let index = 0; index < sent.length; index++) {
+    const path = compare(sent[index], output[index]);
+    if (path === undefined) continue;
+    // Another order does not change the total of keys, and a filter further down lowers the total of items too.
+    const before = sizeOf(sent, sentKeysOf);
+    const after = sizeOf(output, Object.keys);
+    const hasLostKeys = after.keys < before.keys && after.items >= before.items;
+    return hasLostKeys ? path : findUnmatched(sent, output, compare);
+  }
+  return undefined;
+}
+
+/** If an item shows a removed field with every one of the candidates, returns the path of such a field. */
+function findUnmatched(
+  items: readonly unknown[],
+  candidates: readonly unknown[],
+  compare: (item: unknown, candidate: unknown) => Path | undefined,
+): Path | undefined {
+  // Each search continues from the last match, so that a long sorted list is not searched from its start for every item.
+  let at = 0;
+  for (const item of items) {
+    let path = compare(item, candidates[at]);
+    for (let tried = 1; path !== undefined && tried < candidates.length; tried++) {
+      at = (at + 1) % candidates.length;
+      path = compare(item, candidates[at]);
+    }
+    if (path !== undefined) return path;
+  }
+  return undefined;
+}
+
+/** The values under the keys that the output has gained, less those under the keys that it has lost, at any depth. */
+function countAddedValues(sent: unknown, output: unknown, sentKeysOf: KeysOf): number {
+  if (!isPlainObject(sent) || !isPlainObject(output)) return 0;
+  let added = 0;
+  for (const key of Object.keys(output)) {
+    if (isSent(sent, key)) added += countAddedValues(sent[key], output[key], sentKeysOf);
+    else added += countValues(output[key], Object.keys);
+  }
+  for (const key of sentKeysOf(sent))
+    if (!Object.hasOwn(output, key)) added -= countValues(sent[key], sentKeysOf);
+  return added;
+}
+
+/** Counts the values in nested objects. A list is one value, whatever its length. `seen` ends a cycle. */
+function countValues(value: unknown, keysOf: KeysOf, seen: Set<unknown> = new Set()): number {
+  if (!isPlainObject(value)) return 1;
+  if (seen.has(value)) return 0;
+  seen.add(value);
+  return keysOf(value).reduce((sum, key) => sum + countValues(value[key], keysOf, seen), 0);
+}
+
+/** Counts the keys of all the objects in a value, and the items of all its lists. */
+function sizeOf(root: object, keysOf: KeysOf): { keys: number; items: number } {
+  const size = { keys: 0, items: 0 };
+  // A Set visits what is added during the loop, and each value once.
+  const containers = new Set([root as Container]);
+  for (const container of containers) {
+    const keys = keysOf(container);
+    size[Array.isArray(container) ? "items" : "keys"] += keys.length;
+    for (const key of keys) if (isContainer(container[key])) containers.add(container[key]);
+  }
+  return size;
+}
+
+function isSent(sent: Container, key: string): boolean {
+  return Object.hasOwn(sent, key) && sent[key] !== undefined;
+}
+
+function isNothing(value: unknown): value is null | undefined {
+  return value === null || value === undefined;
+}
+
+/** Unlike a comparison with `Object.prototype`, this also works under Jest. */
+function isPlainObject(value: unknown): value is Container {
+  if (!isContainer(value)) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
+}
