@@ -51,17 +51,16 @@ test("with an idempotency key, another extension is no conflict, but another ten
 const DERIVED = "weir-b7a81a672863be6b59ed2fdf7799b2e9";
 const OF_REPLAY = "-conflict-95cc351159f72c24";
 
-test("with a derived key, another extension is a conflict, but another time, trace or cause is not", () => {
+test("with a derived key, another extension or time is a conflict, but another trace or cause is not", () => {
   const findConflict = createConflictDetector(() => {});
   const sent: readonly Record<string, string>[] = [
     {},
     { traceparent: "t", causationid: "c" },
     { user: "bob" },
   ];
-  const events = sent.map((extensions, at) =>
-    cloudEvent({ ...BASE, time: `${SECOND}.${at}Z`, idempotencyKey: DERIVED, extensions }),
-  );
-  expect(events.map(findConflict)).toEqual([undefined, undefined, "key"]);
+  const events = sent.map((extensions) => cloudEvent({ ...BASE, idempotencyKey: DERIVED, extensions }));
+  const later = cloudEvent({ ...BASE, time: `${SECOND}.1Z`, idempotencyKey: DERIVED });
+  expect([...events, later].map(findConflict)).toEqual([undefined, undefined, "identity", "key"]);
 });
 
 test.each([

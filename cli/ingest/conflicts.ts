@@ -2,6 +2,7 @@ import { createHash, hash } from "node:crypto";
 
 import { comparedContentOf } from "../../lib/frontend/cloudevents/content.ts";
 import { comparedWithDerivedKey } from "../../lib/frontend/cloudevents/keys.ts";
+import { hasDerivedKey } from "../../sdk/cloudevents/copied-key.ts";
 import { attributeOf, type CloudEvent } from "../../sdk/index.ts";
 
 /** What an event shares with an earlier one that has other content: its source, id and time, or its idempotency key. */
@@ -66,8 +67,10 @@ function contentHash(event: CloudEvent): number {
   const attributes = names
     .toSorted()
     .map((name) => [name, name === "datacontenttype" ? mediaType : attributeOf(event, name)]);
+  // A derived key in a file is a copy, so its event's time is compared too.
+  const time = hasDerivedKey(event) ? instantOf(event) : undefined;
   return createHash("sha256")
-    .update(JSON.stringify([event.type, attributes, comparedWithDerivedKey(event), typeof payload]))
+    .update(JSON.stringify([event.type, attributes, comparedWithDerivedKey(event), time, typeof payload]))
     .update(payload ?? "")
     .digest()
     .readUIntBE(0, 6);

@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 
+import { withGivenTime } from "../../sdk/cloudevents/copied-key.ts";
 import { fromNewEvent, withDerivedKey } from "../../sdk/cloudevents/plain-event.ts";
 import {
   type CloudEvent,
@@ -155,7 +156,8 @@ function eventOf(options: Options, id: string, time: string): CloudEvent {
   });
   const datacontenttype = contentType ?? (data === undefined ? undefined : "application/json");
   try {
-    return fromNewEvent({ ...keyed, id, time, data, datacontenttype });
+    const event = fromNewEvent({ ...keyed, id, time, data, datacontenttype });
+    return options.time === undefined ? event : withGivenTime(event);
   } catch (error) {
     throw new UsageError(`${(error as TypeError).message}.`);
   }

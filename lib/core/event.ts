@@ -50,6 +50,11 @@ export interface AcceptedEvent {
    * In milliseconds since 1970. The deliveries keep it, so a store need not return it.
    */
   readonly ageFrom?: number;
+  /**
+   * Whether its sender gave both its time and its derived key, as an export has them. An SDK fills in a new time for each retry
+   * of an event with a derived key, so only the time of such a copy is compared with that of a stored event. A store need not return it.
+   */
+  readonly hasCopiedKey?: boolean;
   /** The subject of the sender's token. */
   readonly principal: string;
   /** The request's W3C `traceparent` and `tracestate`, if present. */

@@ -10,6 +10,7 @@ import { type TraceContext, traceContextOf } from "#runtime/telemetry/trace-cont
 import { type OutgoingHeader, type OutgoingRecord, type ReceivedRecord, type RecordContent } from "./log.ts";
 
 const PRINCIPAL = "weir-principal";
+const COPIED_KEY = "weir-copied-key";
 const TRACE_PARENT = "traceparent";
 const TRACE_STATE = "tracestate";
 
@@ -23,6 +24,7 @@ export function encodeRecord(accepted: AcceptedEvent, topic: string, partitions:
   const { headers, value } = encodeKafkaBinary(event);
   headers.push([PRINCIPAL, principal], [ACCEPT_TIME, formatAcceptTime(acceptTime)]);
   if (ageFrom !== undefined) headers.push([AGE_FROM, new Date(ageFrom).toISOString()]);
+  if (accepted.hasCopiedKey) headers.push([COPIED_KEY, "true"]);
   if (traceParent !== undefined) headers.push([TRACE_PARENT, traceParent]);
   if (traceState !== undefined) headers.push([TRACE_STATE, traceState]);
   return { topic, partition: partitionForKey(key, partitions), key, value, headers, timestamp: acceptTime };
@@ -48,7 +50,8 @@ export function decodeRecord(record: ReceivedRecord): Result<StoredEvent> {
       position: { topic, partition, offset },
     };
     const ageFrom = ageFromOf(headers);
-    return { ok: true, value: ageFrom === undefined ? value : { ...value, ageFrom } };
+    const aged = ageFrom === undefined ? value : { ...value, ageFrom };
+    return { ok: true, value: text(headers, COPIED_KEY) === "true" ? { ...aged, hasCopiedKey: true } : aged };
   } catch (error) {
     // A throw is a codec bug, and it must not block the partition.
     return reject(

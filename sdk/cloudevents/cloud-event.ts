@@ -11,6 +11,7 @@ import { lossOf, rejectLosses, stringifyData } from "../schemas/json.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
 import { type ReceivedEvent, withCause } from "./received-event.ts";
 import type { TypedEvent } from "./typed-event.ts";
+import { withGivenTime } from "./copied-key.ts";
 
 /** The value of an extension attribute: text, a 32-bit integer, a boolean, a time or bytes. */
 export type ExtensionValue = string | number | boolean | Date | TemporalTime | Uint8Array;
@@ -118,7 +119,7 @@ export function cloudEvent<Events>(
 export function cloudEvent(init: CloudEventInit): CloudEvent;
 export function cloudEvent(init: CloudEventInit, options?: SchemaOptions): CloudEvent {
   checkKeys(init, EVENT_KEYS);
-  return buildMessage(init, options);
+  return withGivenTime(buildMessage(init, options));
 }
 
 /** Like `cloudEvent`, for callers that check the event's keys themselves. */

@@ -14,6 +14,7 @@ import {
   CloudEventSchema,
 } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
+import { withGivenTime } from "./copied-key.ts";
 
 /** A parsed event, or every violation that makes it invalid. */
 export type ParsedEvent =
@@ -25,7 +26,7 @@ const OWN_FIELDS: readonly string[] = ["id", "source", "specversion", "type", "t
 
 /**
  * Parses an event in the CloudEvents JSON format, given as a string or UTF-8 bytes. JSON data is kept byte for byte.
- * `time` is kept as a string if a protobuf timestamp would change its text. Never throws. It validates like the server,
+ * `time` is kept as a string if a protobuf timestamp would change its text, or if the event has a derived idempotency key. Never throws. It validates like the server,
  * except that only the server checks that `time` is present and within the accepted window.
  *
  * @example
@@ -68,7 +69,7 @@ export function parseCloudEvent(json: string | Uint8Array): ParsedEvent {
     attributes: Object.fromEntries(attributes),
     data: data === undefined ? { case: undefined } : { case: "binaryData", value: data.bytes },
   });
-  return { event };
+  return { event: withGivenTime(event) };
 }
 
 /**

@@ -5,6 +5,7 @@ import { type Receipt } from "../gen/weir/v1/event_pb.ts";
 import { BatchCreateEventsRequestSchema } from "../gen/weir/v1/ingest_pb.ts";
 import { type Queued } from "./key-queues.ts";
 import { PublishError, type PublishReason } from "./publish-error.ts";
+import { markAsPrepared } from "./publisher-input.ts";
 import { MAX_TIMER_MS, type Timer, type Timers } from "../timers.ts";
 import type { CallerContext } from "./trace-context.ts";
 
@@ -158,7 +159,7 @@ export function createPendingEvents({
       const { lastError: answer } = entry;
       const outcome = entry.call || entry.isUnknown ? "unknown" : "refused";
       const { events } = fromBinary(BatchCreateEventsRequestSchema, entry.request);
-      const error = new PublishError(events[0]!, { reason, outcome, text, answer });
+      const error = new PublishError(markAsPrepared(events[0]!), { reason, outcome, text, answer });
       entry.reject(error);
       onRejected(error);
     },

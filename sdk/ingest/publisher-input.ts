@@ -1,4 +1,5 @@
 import { create } from "@bufbuild/protobuf";
+import { hasDerivedKey, withGivenTime } from "../cloudevents/copied-key.ts";
 import { dataErrorOf, fromNewEvent, type NewEvent, withDerivedKey } from "../cloudevents/plain-event.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { normalizeRequest } from "../rpc/request.ts";
@@ -21,9 +22,19 @@ export const PUBLISHER_KEYS: readonly string[] = [
   "signal",
 ];
 
+/** The messages with a derived key whose time is already in the right form. Any other such message is a copy. */
+const prepared = new WeakSet<CloudEvent>();
+
+/** Notes that a message is a publisher's own, so that it is sent as it is if a caller publishes it again. */
+export function markAsPrepared(message: CloudEvent): CloudEvent {
+  if (hasDerivedKey(message)) prepared.add(message);
+  return message;
+}
+
 /** Like `fromNewEvent`, with the key that the event's id calls for. */
 export function fromPublishedEvent(event: NewEvent, options: SchemaOptions): CloudEvent {
-  return fromNewEvent(withDerivedKey(event), options);
+  const message = fromNewEvent(withDerivedKey(event), options);
+  return event.time === undefined ? markAsPrepared(message) : withGivenTime(message);
 }
 
 /** Returns the message to send for a plain event or a message. If the event is invalid, returns the error instead. */
@@ -33,7 +44,8 @@ export function toMessage(event: CloudEvent | NewEvent, options: SchemaOptions):
     if (!isMessage) return fromPublishedEvent(event as NewEvent, options);
     const dataError = dataErrorOf(event as CloudEvent, options);
     if (dataError !== undefined) throw new SchemaMismatch(dataError);
-    return normalizeRequest(CloudEventSchema, event as CloudEvent, "event");
+    const message = normalizeRequest(CloudEventSchema, event as CloudEvent, "event");
+    return prepared.has(event as CloudEvent) ? markAsPrepared(message) : withGivenTime(message);
   } catch (error) {
     return refusal(
       isMessage

@@ -1,6 +1,7 @@
 import { checkAdmission, DEFAULT_LIMITS, type Limits } from "../../lib/core/cloudevents/admission.ts";
 import { encodedSize } from "../../lib/core/cloudevents/encoded-size.ts";
 import type { CloudEvent } from "../../lib/core/event.ts";
+import { IDEMPOTENCY_KEY_EXTENSION, isDerivedKey } from "../../lib/core/idempotency-key.ts";
 import { checkKeys } from "../checks.ts";
 import { decodeMessage } from "../cloudevents/json-event.ts";
 import { fromNewEvent, type NewEvent, withDerivedKey } from "../cloudevents/plain-event.ts";
@@ -39,7 +40,7 @@ export function createChecker(options: OutboxOptions): Checker {
   const limits = readLimits(options);
 
   function check(event: NewEvent): CloudEvent {
-    const keyed = withDerivedKey(event);
+    const keyed = withDerivedKey(withoutCopiedKey(event));
     const { id = crypto.randomUUID(), extensions: own } = keyed;
     const extensions = own?.["traceparent"] === undefined ? { ...own, ...activeTraceContext() } : own;
     const decoded = decodeMessage(fromNewEvent({ ...keyed, id, extensions }, options));
@@ -69,4 +70,14 @@ export function createChecker(options: OutboxOptions): Checker {
   }
 
   return { check, checkAll };
+}
+
+/**
+ * Leaves out the derived key of an event that has its own time, as a copy of a stored event does. An outbox does not keep
+ * whether a time was given, so with that key an edited copy would pass for a retry.
+ */
+function withoutCopiedKey(event: NewEvent): NewEvent {
+  const key = event?.extensions?.[IDEMPOTENCY_KEY_EXTENSION];
+  if (typeof key !== "string" || !isDerivedKey(key) || event.time === undefined) return event;
+  return { ...event, extensions: { ...event.extensions, [IDEMPOTENCY_KEY_EXTENSION]: undefined } };
 }

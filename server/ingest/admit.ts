@@ -5,6 +5,7 @@ import { type Decoded } from "#core/cloudevents/attributes.ts";
 import { isCloudEventsMediaType } from "#core/cloudevents/content-mode.ts";
 import { encodedSize } from "#core/cloudevents/encoded-size.ts";
 import { type CloudEvent } from "#core/event.ts";
+import { idempotencyKeyOf, isDerivedKey } from "#core/idempotency-key.ts";
 import { encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
 import { partitionKey } from "#core/partition-key.ts";
 import { type Violation } from "#core/reason.ts";
@@ -129,7 +130,14 @@ export function createAdmission(options: AdmissionOptions): Admission {
     const stored = traceToStore(trace, event);
     const { traceParent, traceState } = stored;
     const encoded = encodeRecord(
-      { event, acceptTime, principal, traceParent, traceState },
+      {
+        event,
+        acceptTime,
+        principal,
+        traceParent,
+        traceState,
+        hasCopiedKey: hasCopiedKey(submission, event),
+      },
       topic,
       partitions,
     );
@@ -224,6 +232,12 @@ const RESERVED_SOURCE: Violation = {
   description:
     "Inbound webhooks have this source, and an event without a time could make one of them a duplicate. Add a time, or use another source.",
 };
+
+/** Keys are derived only by clients that publish over RPC, so one that arrives over HTTP has been copied. */
+function hasCopiedKey({ decoded, protocol }: Submission, event: CloudEvent): boolean {
+  if (protocol === "rpc") return decoded.hasCopiedKey === true;
+  return event.time !== undefined && isDerivedKey(idempotencyKeyOf(event));
+}
 
 /** An allowance for Weir's own headers and the record framing. */
 const RECORD_OVERHEAD = 4_096;

@@ -27,15 +27,25 @@ export function createConflictCheck(
  * @param first the stored event, if the conflict has its idempotency key and another id or time.
  */
 export function describeConflict(conflict: StoredEvent, first: FullKey | undefined): string {
-  const { source, id, type, subject } = conflict.event;
-  const isDerived = first !== undefined && idempotencyKeyOf(conflict.event) === deriveKey(type, subject, id);
+  const { source, id } = conflict.event;
   const shared = first === undefined ? "source, id and time" : "idempotency key";
   return (
     `A different event with the same ${shared} is already stored: ${formatEventName(source, first?.eventId ?? id)}. ` +
-    (isDerived
-      ? "The key comes from the event's type, subject and id. If these are separate events, leave the id out when you publish them. " +
-        "If this is a retry with an extension that changes in each attempt, resolve it instead of replaying it, and give such events an idempotency key. "
-      : "") +
+    (first === undefined ? "" : explainKey(conflict)) +
     `A replay stores this one with the id ${JSON.stringify(withNewId(conflict, { idCoversKept: true }).event.id)}.`
+  );
+}
+
+/** Says where a key comes from, unless its producer chose it. */
+function explainKey({ event, hasCopiedKey }: StoredEvent): string {
+  if (hasCopiedKey)
+    return (
+      "The key was copied from that event, as in an export, but this one has another time or id. " +
+      "To send it as a separate event, leave out the extension weiridempotencykey. "
+    );
+  if (idempotencyKeyOf(event) !== deriveKey(event.type, event.subject, event.id)) return "";
+  return (
+    "The key comes from the event's type, subject and id. If these are separate events, leave the id out when you publish them. " +
+    "If this is a retry with an extension that changes in each attempt, resolve it instead of replaying it, and give such events an idempotency key. "
   );
 }

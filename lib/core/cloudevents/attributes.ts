@@ -36,7 +36,11 @@ export interface PartsRead {
  * An event, or its violations plus a draft of what could be read (with "" for unreadable required attributes). The
  * draft exists only so that admission checks can report their violations too. It is never a valid event.
  */
-export type Decoded = Result<CloudEvent> & { readonly draft?: CloudEvent };
+export type Decoded = Result<CloudEvent> & {
+  readonly draft?: CloudEvent;
+  /** Whether a Protobuf message has a derived key, and its time as text. No SDK sends a time that it has filled in as text. */
+  readonly hasCopiedKey?: boolean;
+};
 
 /**
  * Builds an event, or returns every violation with the attribute name as its field. All decoders share this

@@ -5,6 +5,7 @@ import { type ViolationCollector } from "../violations.ts";
 import { isTimestampInRange, timestampFrom } from "../encoding/timestamp.ts";
 import { isTypeUrl, isUri, isUriReference } from "../encoding/uri.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
+import { idempotencyKeyOf, isDerivedKey } from "../idempotency-key.ts";
 
 /** The oneof of io.cloudevents.v1.CloudEvent.CloudEventAttributeValue, shaped as in generated code. */
 export type AttributeValue =
@@ -50,13 +51,18 @@ export function decodeEventMessage(message: EventMessage, violations: ViolationC
     ["specversion", message.specVersion],
     ["type", message.type],
   ];
+  let isTimeText = false;
   for (const [name, value] of message.attributes) {
+    if (name === "time") isTimeText = value?.case === "ceString";
     if (name === "id" || name === "source" || name === "specversion" || name === "type" || name === "data") {
       const description = `${name} has its own field and may not appear in attributes.`;
       violations.add(`attributes.${name}`, "INVALID_ATTRIBUTES", description);
     } else attributes.push([name, value && canonicalText(name, value, violations)]);
   }
-  return decodedFrom({ attributes, data: message.data && dataOf(message.data, violations) }, violations);
+  const data = message.data && dataOf(message.data, violations);
+  const decoded = decodedFrom({ attributes, data }, violations);
+  const hasCopiedKey = isTimeText && decoded.ok && isDerivedKey(idempotencyKeyOf(decoded.value));
+  return hasCopiedKey ? { ...decoded, hasCopiedKey } : decoded;
 }
 
 /** Returns a value's canonical string (CloudEvents 1.0, type system), or reports a violation and returns undefined. */

@@ -10,10 +10,17 @@ type Sketch = Partial<Omit<CloudEvent, "extensions">> & {
   readonly ext?: Readonly<Record<string, string>>;
   readonly principal?: string;
   readonly isErased?: boolean;
+  readonly hasCopiedKey?: true;
   readonly payload?: string;
 };
 
-function eventOf({ ext = {}, principal = "alice", isErased, ...attributes }: Sketch): StoredEvent {
+function eventOf({
+  ext = {},
+  principal = "alice",
+  isErased,
+  hasCopiedKey,
+  ...attributes
+}: Sketch): StoredEvent {
   const stored = {
     event: {
       id: "1",
@@ -28,6 +35,7 @@ function eventOf({ ext = {}, principal = "alice", isErased, ...attributes }: Ske
       ...attributes,
     },
     acceptTime: 0,
+    ...(hasCopiedKey && { hasCopiedKey }),
     principal,
     traceParent: undefined,
     traceState: undefined,
@@ -39,6 +47,10 @@ function eventOf({ ext = {}, principal = "alice", isErased, ...attributes }: Ske
 const KEYED = { ext: { weiridempotencykey: "k" } };
 const DERIVED = { ext: { weiridempotencykey: deriveKey("paid", "order", "1"), user: "ann" } };
 const derivedWith = (ext: Sketch["ext"]): Sketch => ({ ext: { ...DERIVED.ext, ...ext } });
+const LATER = { time: { text: "", seconds: 5, nanos: 0 } };
+const REPLAYED = derivedWith({
+  weiridempotencykey: `${DERIVED.ext.weiridempotencykey}-conflict-95cc351159f72c24`,
+});
 const provided = (type: string): Sketch => ({ source: "/sources/in", principal: "sources/in", type });
 const [GITHUB, STRIPE] = [provided("github.push"), provided("stripe.charge.succeeded")];
 const query = (providerquery: string): Sketch => ({ ext: { providerquery } });
@@ -65,7 +77,13 @@ test.each<[repeat: string, conflict: boolean, first: Sketch, change: Sketch]>([
   ["the key and another subject", true, KEYED, { subject: "invoice" }],
   ["the key and another payload", true, KEYED, { payload: "other" }],
   ["the key and another tenant", true, KEYED, { ext: { ...KEYED.ext, tenant: "b" } }],
-  ["a derived key and another time", false, DERIVED, { time: { text: "", seconds: 5, nanos: 0 } }],
+  ["a derived key and another time", false, DERIVED, LATER],
+  ["a copied key and another time", true, DERIVED, { ...LATER, hasCopiedKey: true }],
+  ["a copied key and the same time", false, { ...DERIVED, ...LATER }, { hasCopiedKey: true }],
+  ["the copied key of a replay and another time", true, REPLAYED, { ...LATER, hasCopiedKey: true }],
+  ["no key instead of a derived one", false, DERIVED, { ext: { user: "ann" } }],
+  ["no key instead of a derived one, and another extension", true, DERIVED, { ext: { user: "bob" } }],
+  ["no key instead of a chosen one", true, KEYED, { ext: {} }],
   ["a derived key and another trace", false, DERIVED, derivedWith({ traceparent: "b", tracestate: "c" })],
   [
     "a derived key and another cause",

@@ -3,6 +3,7 @@ import {
   DERIVED_KEY,
   IDEMPOTENCY_KEY_EXTENSION,
   idempotencyKeyOf,
+  isDerivedKey,
   withoutReplaySuffix,
 } from "../idempotency-key.ts";
 import { CAUSATION_ID, CAUSATION_SOURCE, CORRELATION_ID } from "../journey/causes.ts";
@@ -61,21 +62,31 @@ export function isConflict(
   // A source takes the other attributes from the request's headers.
   if (isFromProvider) return false;
   const key = idempotencyKeyOf(a);
-  // A producer that chose a key has said that the two are one event. Nobody has said so of a derived key.
-  if (key !== undefined && key === idempotencyKeyOf(b))
+  const repeatKey = idempotencyKeyOf(b);
+  if (key !== undefined && key === repeatKey) {
+    if (repeat.hasCopiedKey && !haveSameTime(a, b)) return true;
+    // A producer that chose a key has said that the two are one event. Nobody has said so of a derived key.
     return DERIVED_KEY.test(key) && statedAttributesOf(a) !== statedAttributesOf(b);
+  }
 
+  // An outbox leaves a derived key out of a copy, and so may someone who edits an export.
+  const lacksDerivedKey = repeatKey === undefined && isDerivedKey(key);
+  const isCompared = (name: string): boolean =>
+    name === IDEMPOTENCY_KEY_EXTENSION ? !lacksDerivedKey : !TRACE_CONTEXT.has(name);
   return (
     a.id !== b.id ||
-    // An identity has only microseconds. Different spellings of one instant are equal.
-    a.time?.seconds !== b.time?.seconds ||
-    a.time?.nanos !== b.time?.nanos ||
+    !haveSameTime(a, b) ||
     canonicalMediaType(a.datacontenttype) !== canonicalMediaType(b.datacontenttype) ||
     a.dataschema !== b.dataschema ||
     [...a.extensions.keys(), ...b.extensions.keys()].some(
-      (name) => !TRACE_CONTEXT.has(name) && a.extensions.get(name) !== b.extensions.get(name),
+      (name) => isCompared(name) && a.extensions.get(name) !== b.extensions.get(name),
     )
   );
+}
+
+/** An identity has only microseconds, so this compares the nanoseconds too. Different spellings of one instant are equal. */
+function haveSameTime(a: Pick<CloudEvent, "time">, b: Pick<CloudEvent, "time">): boolean {
+  return a.time?.seconds === b.time?.seconds && a.time?.nanos === b.time?.nanos;
 }
 
 /**

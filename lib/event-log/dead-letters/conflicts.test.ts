@@ -137,6 +137,17 @@ describe("a conflict with a derived key", () => {
     expect(await keyOf(retry, ownedBy(ann))).toBe(bob);
   });
 
+  test("gets a new key for each time, if the key was copied", async () => {
+    const keyAt = async (seconds: number) => {
+      const letter = letterOf(changed({ ...byUser("ann"), time: timestampFrom(seconds, 0) }));
+      const headers = [...letter.headers, ["weir-copied-key", text("true").bytes] as const];
+      return idempotencyKeyOf((await replayOf({ ...letter, headers }, ownedBy(ann))).event);
+    };
+    const keys = await Promise.all([1_900_000_000, 1_900_000_000, 1_900_000_001].map(keyAt));
+    expect(keys[1]).toBe(keys[0]);
+    expect(new Set([key, ...keys]).size).toBe(3);
+  });
+
   test("keeps the key under which 0.13.0 stored its replay, which no other conflict gets", async () => {
     const storedKey = `${key}-conflict-cc190661ff91eaeb`;
     const owners = ownedBy(

@@ -79,7 +79,7 @@ async function withUsableKey(replay: StoredEvent, findOwners: FindKeyOwners): Pr
   const { event } = replay;
   const key = idempotencyKeyOf(event);
   if (key === undefined) return replay;
-  const candidates = newKeysOf(event, key).map((each) => withKey(replay, each));
+  const candidates = newKeysOf(replay, key).map((each) => withKey(replay, each));
   const [owner, ...earlierReplays] = await findOwners([replay, ...candidates]);
   const repeated = candidates.find((_, at) => isReplayOf(earlierReplays[at], event, key));
   if (repeated !== undefined) return repeated;
@@ -90,8 +90,13 @@ async function withUsableKey(replay: StoredEvent, findOwners: FindKeyOwners): Pr
 /**
  * The keys that a replay of this content may be stored under, with the key for a new replay first. Conflicts with a derived key
  * may differ only in their attributes, so their new keys cover those. The replays that 0.13.0 stored have keys that do not.
+ * Conflicts with a copied key may even differ only in their time.
  */
-function newKeysOf(event: CloudEvent, key: string): readonly string[] {
+function newKeysOf({ event, hasCopiedKey }: StoredEvent, key: string): readonly string[] {
+  if (hasCopiedKey) {
+    const { seconds, nanos } = event.time ?? {};
+    return [derive(key, MAX_IDEMPOTENCY_KEY_BYTES, event, [statedAttributesOf(event), seconds, nanos])];
+  }
   const ofPayload = derive(key, MAX_IDEMPOTENCY_KEY_BYTES, event, []);
   if (!DERIVED_KEY.test(key)) return [ofPayload];
   return [derive(key, MAX_IDEMPOTENCY_KEY_BYTES, event, [statedAttributesOf(event)]), ofPayload];

@@ -9,6 +9,8 @@ from conftest import stored
 from standardwebhooks import Webhook, WebhookVerificationError
 
 import weir
+from weir._outbox import to_entry
+from weir._publish import Entry
 from weir.testing import create_async_test_client, create_test_client, run_handler, sign_webhook
 
 EVENT: weir.NewEvent = {"source": "/a", "type": "t"}
@@ -98,6 +100,26 @@ def test_only_an_id_without_a_time_or_key_gets_a_derived_key() -> None:
     client.publish_all([event, bare, {**event, "time": datetime.now(UTC)}, {**event, "idempotency_key": "own"}])
     keys = [each.extensions.get("weiridempotencykey") for each in client.published]
     assert keys == ["weir-09c3d42c98678ed1188469cd65a10d82", None, None, "own"]
+
+
+def test_a_copy_with_a_derived_key_is_published_with_its_time_as_text() -> None:
+    client = create_test_client()
+    now = datetime.now(UTC)
+    event: weir.NewEvent = {"source": "/shop", "type": "placed", "subject": "grün", "id": "order-17"}
+    copy: weir.NewEvent = {**event, "extensions": {"weiridempotencykey": "weir-09c3d42c98678ed1188469cd65a10d82"}}
+    events: list[weir.NewEvent] = [event, copy, {**copy, "time": now}]
+    times = [Entry(each).message.attributes["time"].attr for each in events]
+    assert [each and each.field for each in times] == ["ce_timestamp", "ce_timestamp", "ce_string"]
+    client.publish(events[2])
+    assert client.published[0].time == now
+
+
+def test_an_outbox_leaves_out_the_derived_key_of_a_copy_with_a_time() -> None:
+    key = "weir-09c3d42c98678ed1188469cd65a10d82"
+    copy: weir.NewEvent = {"source": "/shop", "type": "placed", "subject": "grün", "id": "order-17"}
+    copy["extensions"] = {"weiridempotencykey": key}
+    assert key in str(to_entry(copy, None))
+    assert key not in str(to_entry({**copy, "time": datetime.now(UTC)}, None))
 
 
 def test_the_key_of_a_replay_is_not_copied_to_another_event() -> None:

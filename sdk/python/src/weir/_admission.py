@@ -12,7 +12,7 @@ from connectrpc.code import Code
 from protobuf.wkt import Timestamp
 
 from ._errors import Violation, WeirError
-from ._event import Event, to_event
+from ._event import Event, to_datetime, to_event
 from .gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 from .gen.weir.v1 import event_pb as pb
 
@@ -121,4 +121,7 @@ def as_received(message: CloudEvent) -> Event:
     """Returns the event as a handler would get it."""
     name = f"events/{quote(message.source, safe='')}:{quote(message.id, safe='')}"
     event, texts = to_event(pb.Event(name=name, cloud_event=message)), attributes_of(message)
+    # The time of an event with a copied key is text.
+    if event.time is None and "time" in texts:
+        event = replace(event, time=to_datetime(Timestamp.from_json(f'"{texts["time"]}"')))
     return replace(event, extensions={name: texts[name] for name in event.extensions})

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple, Protocol
 from ._admission import DEFAULT_LIMITS, Limits, as_received, violations_of
 from ._inbox.adapters import write, write_async
 from ._inbox.statements import Statement, record_statement
-from ._new_event import NewEvent, to_message, with_derived_key, with_id_and_time
+from ._new_event import NewEvent, to_message, with_derived_key, with_id_and_time, without_copied_key
 
 
 class Executor(Protocol):
@@ -56,7 +56,7 @@ def to_entry(event: NewEvent, limits: Limits | None) -> Entry:
     """Raises a TypeError or ValueError for an event that Weir would reject."""
     if unknown := [key for key in limits or {} if key not in DEFAULT_LIMITS]:
         raise TypeError(f"Unknown limit {unknown[0]!r}. The limits are {', '.join(DEFAULT_LIMITS)}.")
-    message = to_message(with_id_and_time(with_derived_key(event)))
+    message = to_message(with_id_and_time(with_derived_key(without_copied_key(event))))
     if violations := list(violations_of(message, {**DEFAULT_LIMITS, **(limits or {})})):
         is_limit = any(each.reason != "INVALID_ATTRIBUTES" for each in violations)
         advice = " If your Weir has other limits, pass the argument limits." if is_limit else ""

@@ -8,7 +8,7 @@ from typing import Literal
 from connectrpc.code import Code
 
 from ._errors import TRANSIENT_CODES, WeirError, backoff, error_of_status, is_retryable
-from ._new_event import NewEvent, to_message, with_derived_key, with_id_and_time
+from ._new_event import NewEvent, has_copied_key, to_message, with_derived_key, with_id_and_time, write_time_as_text
 from .gen.weir.v1.event_pb import Receipt
 from .gen.weir.v1.ingest_pb import BatchCreateEventsRequest, BatchCreateEventsResponse, EventResult
 
@@ -52,6 +52,8 @@ class Entry:
     def __init__(self, event: NewEvent) -> None:
         self.event = with_id_and_time(with_derived_key(event))
         self.message = to_message(self.event)
+        if has_copied_key(event):
+            write_time_as_text(self.message)
         self.size = len(self.message.to_binary())
         self.last: Receipt | WeirError = WeirError("It was not sent, because earlier events timed out.")
         self.may_be_published = False

@@ -10,7 +10,7 @@ from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapProp
 
 from .._admission import as_received, attributes_of, violations_of
 from .._event import Event
-from .._new_event import NewEvent, to_message, with_derived_key, with_id_and_time
+from .._new_event import NewEvent, to_message, with_derived_key, with_id_and_time, without_copied_key
 from ..gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 
 type Statement = tuple[str, tuple[str | None, ...]]
@@ -144,7 +144,7 @@ def cancel_statement(transaction_id: str) -> Statement:
 
 def effect_of(cause: Event, event: NewEvent) -> CloudEvent:
     """Fills in the cause. Raises a TypeError or ValueError for what Weir would reject whatever its limits."""
-    filled = with_id_and_time(with_derived_key(event))
+    filled = with_id_and_time(with_derived_key(without_copied_key(event)))
     filled["caused_by"] = filled.get("caused_by") or cause
     message = to_message(filled)
     if problems := [each.description for each in violations_of(message) if each.reason == "INVALID_ATTRIBUTES"]:
