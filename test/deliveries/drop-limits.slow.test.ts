@@ -1,4 +1,5 @@
 import { randomUUID } from "node:crypto";
+import { writeFileSync } from "node:fs";
 import { mkdtempDisposable } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -21,15 +22,18 @@ const REFUSED = { code: Code.FailedPrecondition, reason: "TOO_MANY_DROPPED_DELIV
 let fixture: DeliveryFixture;
 let env: Record<string, string>;
 let emptyFolder: Awaited<ReturnType<typeof mkdtempDisposable>>;
+let fileFolder: typeof emptyFolder;
 
 beforeAll(async () => {
   fixture = await startDeliveryFixture({ serve: true });
   env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: await fixture.weir.token() };
+  fileFolder = await mkdtempDisposable(join(tmpdir(), "weir-"));
   emptyFolder = await mkdtempDisposable(join(tmpdir(), "weir-"));
 });
 afterAll(async () => {
   await fixture[Symbol.asyncDispose]();
   await emptyFolder.remove();
+  await fileFolder.remove();
 });
 
 /** Creates a tenant with a pull subscription to a new public type. Each call of `queue` adds a delivery that is two hours old. */
@@ -153,6 +157,13 @@ describe("a call", () => {
   });
 });
 
+/** Writes a file that declares a tenant's subscriptions, and returns its path. */
+function writeSubscriptions(tenant: string, subscriptions: string): string {
+  const path = join(fileFolder.path, `${tenant}.yaml`);
+  writeFileSync(path, `tenants: {${tenant}: {subscriptions: {${subscriptions}}}}`);
+  return path;
+}
+
 describe.each<[string, (backlog: Backlog) => { args: string[]; word: string; plan: string }]>([
   [
     "subscriptions delete",
@@ -164,6 +175,22 @@ describe.each<[string, (backlog: Backlog) => { args: string[]; word: string; pla
       args: [name, "--max-age", "1h"],
       word: name,
       plan: "1 unfinished delivery fail as EXPIRED",
+    }),
+  ],
+  [
+    "subscriptions apply",
+    ({ id }) => ({
+      args: [writeSubscriptions(id, "payouts: {pull: {}, retry: {max_age: 1h}}")],
+      word: "apply",
+      plan: "1 unfinished delivery fail as EXPIRED",
+    }),
+  ],
+  [
+    "subscriptions apply --prune",
+    ({ id }) => ({
+      args: [writeSubscriptions(id, "")],
+      word: "apply",
+      plan: "Unfinished deliveries to cancel: 1.",
     }),
   ],
   ["tenants delete", ({ id }) => ({ args: [id], word: "delete", plan: "cancel 1 unfinished delivery" })],

@@ -1,4 +1,6 @@
-import { type Subscription, toApiJson, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
+import { countUnfinished } from "../../../lib/frontend/deliveries/backlog.ts";
+import { dropLimitOf, NO_DROP_LIMIT } from "../../../lib/frontend/deliveries/drops.ts";
+import { type Subscription, toApiJson } from "../../../sdk/deliveries.ts";
 import { type DeleteSubscriptionResponse } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "../../../sdk/index.ts";
 import { Code, hasCode } from "../../command/failure.ts";
@@ -37,7 +39,7 @@ export function applyPlan(context: Context<PlanOptions>, plan: Plan, word: strin
     let made = 0;
     try {
       for (const change of changes) {
-        const [result, lines, note = ""] = await make(context.client, change);
+        const [result, lines, note = ""] = await make(context, change);
         made += 1;
         await context.print([result], toText(lines));
         process.stderr.write(note);
@@ -53,14 +55,15 @@ export function applyPlan(context: Context<PlanOptions>, plan: Plan, word: strin
 }
 
 async function make(
-  client: WeirDeliveryClient,
+  { client, options }: Context<PlanOptions>,
   change: Change,
 ): Promise<
   readonly [result: Subscription | DeleteSubscriptionResponse, lines: readonly string[], note?: string]
 > {
   const { name } = change;
   if (change.action === "delete") {
-    const response = await remove(client, change.before);
+    const maxDroppedDeliveries = options.yes ? undefined : dropLimitOf(countUnfinished(change.before));
+    const response = await remove(client, change.before, { maxDroppedDeliveries });
     const subscription = concealed(response.subscription!);
     return [
       { ...response, subscription },
@@ -74,7 +77,9 @@ async function make(
       warnings.filter((warning) => !change.warnings.includes(warning)),
     );
   if (change.action === "update") {
-    const { after: updated, warnings } = await update(client, wanted.subscription);
+    const confirmed = options.yes ? NO_DROP_LIMIT : dropLimitOf(change.expired);
+    const dropLimit = change.expired.count === 0 ? undefined : confirmed;
+    const { after: updated, warnings } = await update(client, wanted.subscription, dropLimit);
     const filter = includesPath(wanted.hidden ?? [], ["filter"]) ? "THE NEW FILTER" : updated.filter;
     return [
       concealed(updated, wanted.hidden),

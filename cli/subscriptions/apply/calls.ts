@@ -1,3 +1,4 @@
+import { type DropCount } from "../../../lib/frontend/deliveries/drops.ts";
 import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
 import {
   type DeleteSubscriptionResponse,
@@ -57,18 +58,20 @@ export async function create(
 export async function validateUpdate(
   { subscriptions }: WeirDeliveryClient,
   subscription: Subscription,
-): Promise<Outcome & { readonly changesSecrets: boolean }> {
+): Promise<Outcome & { readonly changesSecrets: boolean; readonly expired: DropCount }> {
   const request = { subscription, updateMask: { paths: maskFor(subscription) } };
   const response = await withinLimit(() => subscriptions.validateSubscriptionUpdate(request));
-  return { ...toOutcome(response), changesSecrets: response.changesSecrets };
+  const expired = { count: response.expiredDeliveries, isCapped: response.expiredDeliveriesCapped };
+  return { ...toOutcome(response), changesSecrets: response.changesSecrets, expired };
 }
 
 /** Replaces all settings of a subscription, if it still has its etag. */
 export async function update(
   { subscriptions }: WeirDeliveryClient,
   subscription: Subscription,
+  maxDroppedDeliveries: number | undefined,
 ): Promise<Outcome> {
-  const request = { subscription, updateMask: { paths: maskFor(subscription) } };
+  const request = { subscription, updateMask: { paths: maskFor(subscription) }, maxDroppedDeliveries };
   return toOutcome(await withinLimit(() => subscriptions.updateSubscription(request, ENDPOINT_CALL)));
 }
 
@@ -76,9 +79,9 @@ export async function update(
 export function remove(
   { subscriptions }: WeirDeliveryClient,
   { name, etag }: Subscription,
-  validateOnly = false,
+  options: { readonly validateOnly?: boolean; readonly maxDroppedDeliveries?: number | undefined },
 ): Promise<DeleteSubscriptionResponse> {
-  return withinLimit(() => subscriptions.deleteSubscription({ name, etag, validateOnly }));
+  return withinLimit(() => subscriptions.deleteSubscription({ name, etag, ...options }));
 }
 
 function toOutcome({

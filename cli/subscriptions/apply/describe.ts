@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 
+import { describeExpired } from "../../../lib/frontend/deliveries/drops.ts";
 import { type Subscription, SubscriptionState } from "../../../sdk/deliveries.ts";
 import { excerpt, nameOf, toText } from "../../command/layout.ts";
 import { formatTimestamp } from "../../command/time.ts";
@@ -58,6 +59,9 @@ function describeChange(change: Change): string[] {
   return [
     `Change ${name}${isActive ? "" : `, which stays ${nameOf(SubscriptionState, before.state)}`}`,
     ...lines,
+    ...(change.action === "update" && change.expired.count > 0
+      ? [`  ${describeExpired(change.expired)}`]
+      : []),
   ];
 }
 

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { isFieldSet } from "@bufbuild/protobuf";
 
 import { isAlertReceiver } from "../../../lib/frontend/deliveries/alerts.ts";
+import { type DropCount } from "../../../lib/frontend/deliveries/drops.ts";
 import { isFifoQueue } from "../../../lib/frontend/deliveries/urls.ts";
 import { expectationKindOf } from "../../../lib/frontend/deliveries/expectations.ts";
 import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
@@ -51,6 +52,8 @@ export type Change = { readonly name: string } & (
       /** Its subscription is ready to send, with the name and the etag. */
       readonly wanted: Wanted;
       readonly before: Subscription;
+      /** The unfinished deliveries that are older than a new maximum age. */
+      readonly expired: DropCount;
     })
   | { readonly action: "delete"; readonly before: Subscription }
 );
@@ -143,7 +146,7 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
       spared.push({ name: other.name, reason });
       continue;
     }
-    const { subscription } = await remove(client, other, true);
+    const { subscription } = await remove(client, other, { validateOnly: true });
     changes.push({ action: "delete", name: other.name, before: subscription! });
   }
   return { changes, problems, others: 0, spared };
@@ -183,7 +186,7 @@ async function planUpdate(
   const given = settingsOf(settings);
   const comparison = comparisonOf(wanted.parent, was, given);
   if (comparison !== undefined && unchanged.has(comparison)) return undefined;
-  const { after, warnings, changesSecrets } = await validateUpdate(client, subscription);
+  const { after, warnings, changesSecrets, expired } = await validateUpdate(client, subscription);
   const is = settingsOf(after);
 
   const [wasMissing, isMissing] = [missingPathsOf(before), missingPathsOf(after)];
@@ -208,7 +211,15 @@ async function planUpdate(
   if (isSame && ignored.length === 0 && comparison !== undefined) unchanged.add(comparison);
   return isSame
     ? undefined
-    : { action: "update", name, wanted: { ...wanted, subscription, unavailable }, before, after, warnings };
+    : {
+        action: "update",
+        name,
+        wanted: { ...wanted, subscription, unavailable },
+        before,
+        after,
+        warnings,
+        expired,
+      };
 }
 
 /**
