@@ -11,9 +11,10 @@ import { type Container, isContainer } from "./walk.ts";
 //   Output                   Keys    Values
 //   { id }                   fewer   fewer    removed
 //   null                     fewer   fewer    removed
+//   a string or a number     fewer   fewer    removed
 //   { userId, digest }       same    same     renamed
 //   { user: { id, hash } }   fewer   same     wrapped
-//   a string, or a Map                        not comparable
+//   a list, or a Date                         not comparable
 //
 // Only keys are compared, and a list counts as one value, so that a program does not start to fail when its values change.
 
@@ -45,7 +46,7 @@ export function rejectRemovedFields(schema: StandardSchema, sent: unknown, outpu
     "data",
   );
   throw new Error(
-    `${text}: the schema declares this field, but its pipe, transform or catch removes it, so it may be private. To keep it private, leave it out of the schema with omit or pick. To send it, publish with the schema from before that step.`,
+    `${text}: the schema declares this field, but its pipe, transform or catch removes it, so it may be private. To keep it private, leave it out of the schema with omit or pick. To send it, publish with the schema from before that step. A catch removes it only if it is invalid.`,
   );
 }
 
@@ -56,6 +57,8 @@ function findRemoved(sent: unknown, output: unknown, sentKeysOf: KeysOf): Path |
     const path = Array.isArray(output) ? findInList(sent, output, sentKeysOf) : undefined;
     return path && [ANY_ITEM, ...path];
   }
+  if (typeof output !== "object" && typeof output !== "function")
+    return countValues(sent, sentKeysOf) > 1 ? [] : undefined;
   return isPlainObject(output) ? findInObject(sent, output, sentKeysOf) : undefined;
 }
 
@@ -71,8 +74,11 @@ function findInObject(sent: Container, output: Container, sentKeysOf: KeysOf): P
 
   const gained = Object.keys(output).filter((key) => !isSent(sent, key));
   const newNames = findNewNames(lost, gained);
-  if (lost.length > gained.length && countAddedValues(sent, output, sentKeysOf) < 0)
-    return [lost.find((key) => !newNames.has(key)) ?? lost[0]!];
+  if (lost.length > gained.length && countAddedValues(sent, output, sentKeysOf) < 0) {
+    const isWrapped = (key: string): boolean =>
+      gained.some((wrapper) => isContainer(output[wrapper]) && Object.hasOwn(output[wrapper], key));
+    return [lost.find((key) => !newNames.has(key) && !isWrapped(key)) ?? lost[0]!];
+  }
   for (const [key, newName] of newNames) {
     const path = findRemoved(sent[key], output[newName], sentKeysOf);
     if (path !== undefined) return [key, ...path];

@@ -35,6 +35,19 @@ test.each<[string, z.ZodType, unknown, string]>([
     [null, row],
     "data[*].passwordHash",
   ],
+  ["a transform that keeps only one value", account.transform(({ id }) => id), row, "data"],
+  [
+    "a transform that lifts one value out of an object",
+    z.object({ user: account }).transform((order) => ({ id: order.user.id })),
+    { user: row },
+    "data.user",
+  ],
+  [
+    "a transform that wraps the other fields",
+    account.transform(({ id }) => ({ user: { id } })),
+    row,
+    "data.passwordHash",
+  ],
   ["a pipe in a record", z.record(text, redacted), { a: row }, "data.a.passwordHash"],
   [
     "a pipe in a renamed field",
@@ -88,6 +101,12 @@ test.each<[string, z.ZodType, unknown]>([
     { a: "" },
   ],
   ["a masked value, as it was given", account.transform((each) => ({ ...each, passwordHash: "*" })), row],
+  ["the only value of an object, if it is unwrapped", user.transform(({ id }) => id), { id: "1" }],
+  [
+    "an object that becomes an instance of a class",
+    z.object({ seconds: z.number(), nanos: z.number() }).transform(({ seconds }) => new Date(seconds * 1000)),
+    { seconds: 1, nanos: 0 },
+  ],
   ["fields that are wrapped", account.transform((each) => ({ account: each })), row],
   ["fields that are unwrapped", z.object({ account }).transform((each) => each.account), { account: row }],
   [

@@ -116,13 +116,24 @@ export function testUnknownFields(
     });
   });
 
-  test("a field is sent although a transform turns its object into another kind of value", () => {
+  test("a field is sent although a transform turns its object into an instance of a class", () => {
     const { sent, transform, record, string, wide } = tools();
     const data = { id: "1", currency: "JPY" };
-    for (const change of [(value: typeof data) => value.id, (value: unknown) => new Opaque(value)]) {
-      expect(sent(transform(wide, change), { ...data, passwordHash })).toEqual(data);
-      expect(sent(transform(record(string), change), data)).toEqual(data);
-    }
+    const hide = (value: unknown) => new Opaque(value);
+    expect(sent(transform(wide, hide), { ...data, passwordHash })).toEqual(data);
+    expect(sent(transform(record(string), hide), data)).toEqual(data);
+  });
+
+  test("an object of which a transform keeps only one value is refused", () => {
+    const { sent, transform, record, string, wide } = tools();
+    const data = { id: "1", currency: "JPY" };
+    for (const schema of [wide, record(string)])
+      expect(() =>
+        sent(
+          transform(schema, ({ id }) => id),
+          data,
+        ),
+      ).toThrow(`data: ${REMOVED}`);
   });
 
   test("a field that a transform removes from its object is refused", () => {
