@@ -3,13 +3,33 @@ import { attributeOf, type CloudEvent, dataOf } from "../../sdk/index.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { isJsonType, jsonTextOf } from "../output/payload.ts";
 import { type Conflict, createConflictDetector } from "./conflicts.ts";
-import { ROUNDED_NUMBER } from "./csv-row.ts";
+import { isHeaderRow, parseHeader, ROUNDED_NUMBER } from "./csv-row.ts";
 import { type Rejection } from "./ledger.ts";
-import { type InputRecord } from "./record.ts";
+import { type InputRecord, ROWS_ADVICE } from "./record.ts";
 
 /** Weir reads JSON in other charsets too, which this command does not decode. */
 function isUtf8Json(type: string): boolean {
   return isJsonType(type) && !/;\s*charset="?(?!"?utf-?8)/i.test(type);
+}
+
+/** Whether an invalid record seems to come from an ordinary table or log, rather than to be a faulty event. */
+function isOrdinaryRow({ row, header, raw }: InputRecord, violations: Rejection["violations"]): boolean {
+  if (row !== undefined || violations.every(({ field }) => field === "")) return false;
+  return header === undefined
+    ? !raw.includes('"specversion"')
+    : !isHeaderRow(parseHeader(header)?.names ?? []);
+}
+
+/** The reason is the same for a time in the future, but the server then names another setting. */
+function isTooOld(violations: Rejection["violations"]): boolean {
+  return violations.some(
+    ({ reason, description }) => reason === "TIME_OUT_OF_WINDOW" && description.includes("WEIR_TIME_BEHIND"),
+  );
+}
+
+/** Rows with default ids cannot conflict, so they need not be remembered. */
+function canConflict({ row }: InputRecord): boolean {
+  return row?.id === undefined;
 }
 
 /** Checks the records of one run before they are sent, and tells the user what it finds. */
@@ -52,7 +72,7 @@ export function createChecker(print: (message: string) => void, isDryRun = false
     hasForgotten = true;
   });
 
-  const warnAbout = (event: CloudEvent, line: number): void => {
+  const warnAbout = (event: CloudEvent, { line, row }: InputRecord): void => {
     const [data, type, time] = [
       dataOf(event),
       attributeOf(event, "datacontenttype"),
@@ -71,6 +91,14 @@ export function createChecker(print: (message: string) => void, isDryRun = false
         "warning: This event is more than a day old. Old events trigger webhooks just as new ones do.";
       report("old events", 1, line, text);
     }
+    const subjectFrom = row?.options.subjectFrom;
+    if (subjectFrom !== undefined && attributeOf(event, "subject") === undefined)
+      report(
+        "missing subjects",
+        1,
+        line,
+        `warning: This row has no ${subjectFrom}, so its event has no subject.`,
+      );
     if (time === undefined && isDryRun)
       report("missing times", 1, line, "warning: This event has no time, which Weir requires by default.");
   };
@@ -82,19 +110,23 @@ export function createChecker(print: (message: string) => void, isDryRun = false
     check(record) {
       const { event: parsed, violations } = record.parse();
       if (parsed === undefined) {
-        const message = violations
+        const faults = violations
           .map(({ field, description }) => (field === "" ? description : `${field}: ${description}`))
           .join("; ");
+        const message = isOrdinaryRow(record, violations)
+          ? `The record is not a CloudEvent. ${ROWS_ADVICE} ${faults}`
+          : faults;
         return { rejection: { reason: violations[0]?.reason ?? "MALFORMED", message, violations } };
       }
       const event = withoutKeyOfAnotherEvent(parsed);
-      const conflict = findConflict(event);
+      const conflict = canConflict(record) ? findConflict(event) : undefined;
       if (conflict !== undefined)
         return { rejection: { reason: "CONFLICT", message: CONFLICTS[conflict], violations: [] } };
-      warnAbout(event, record.line);
+      warnAbout(event, record);
       return { event };
     },
     remember(record) {
+      if (!canConflict(record)) return;
       const { event } = record.parse();
       if (event !== undefined) findConflict(withoutKeyOfAnotherEvent(event));
     },
@@ -103,7 +135,9 @@ export function createChecker(print: (message: string) => void, isDryRun = false
         .map(({ description }) => description)
         .filter((each) => !message.includes(each));
       const text = `refused: ${[message, ...details].join(" ")}`;
-      report("refused records", isDryRun ? Infinity : MAX_MESSAGES, line, text);
+      if (isTooOld(violations))
+        report("records that are too old", 1, line, `${text} Other records that are too old get no message.`);
+      else report("refused records", isDryRun ? Infinity : MAX_MESSAGES, line, text);
     },
     reportTitle: (line) =>
       report("skipped lines", MAX_MESSAGES, line, "Skipped, because it is above the header."),

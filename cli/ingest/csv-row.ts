@@ -5,7 +5,7 @@ import { UsageError } from "../command/usage-error.ts";
 import { jsonTextOf } from "../output/payload.ts";
 import { plural } from "../output/progress.ts";
 import { toRfc3339 } from "./time.ts";
-import { invalid } from "./record.ts";
+import { invalid, invalidField, ROWS_ADVICE } from "./record.ts";
 
 interface Dialect {
   readonly delimiter: string;
@@ -16,7 +16,7 @@ interface Dialect {
 /** A CSV header, which also determines how its rows are split. */
 export interface Header extends Dialect {
   readonly text: string;
-  /** The attribute of each column, or "" for a column without a name. */
+  /** The name of each column. Among attributes, a column without a name has "". */
   readonly names: readonly string[];
 }
 
@@ -27,14 +27,14 @@ export type Cells =
 
 /** What a file does not say about its cells. */
 export interface CellOptions {
-  readonly timeZone?: string;
+  readonly timeZone?: string | undefined;
   /** The text that stands for a missing value. */
-  readonly null?: string;
+  readonly null?: string | undefined;
 }
 
 export const UNCLOSED_QUOTE = "A quoted cell has no closing quote.";
 
-const DELIMITERS = [",", ";", "\t", "|"];
+export const DELIMITERS: readonly string[] = [",", ";", "\t", "|"];
 const REQUIRED = ["id", "source", "type"];
 /** The attributes that tell events or their owners apart, so that rounding merges them. */
 const IDENTIFIERS = ["id", "subject", "tenant", "partitionkey", "weiridempotencykey"];
@@ -80,7 +80,7 @@ export function parseHeader(text: string): Header | undefined {
     );
     if (wrong < 0) return { text, names, delimiter, trim };
     throw new UsageError(
-      `Invalid CSV header: found ${JSON.stringify(cells[wrong])}. Attribute names must be unique and contain only letters and digits.`,
+      `Invalid CSV header: found ${JSON.stringify(cells[wrong])}. Attribute names must be unique and contain only letters and digits. ${ROWS_ADVICE}`,
     );
   }
   return undefined;
@@ -105,10 +105,10 @@ export function parseRow({ names }: Header, { cells, error }: Cells, options: Ce
     if (cell === "" || cell === "\\N" || cell === options.null) continue;
     if (name === "") return invalid(`Column ${String(index + 1)} has a value, but no name in the header.`);
     const doubt = doubtAbout(name, cell, options);
-    if (doubt !== undefined) return invalidCell(name, doubt);
+    if (doubt !== undefined) return invalidField(name, doubt);
     if (name === "time") {
       const result = toRfc3339(cell, options.timeZone);
-      if ("error" in result) return invalidCell(name, result.error);
+      if ("error" in result) return invalidField(name, result.error);
       members.set(name, result.time);
     } else if (name === "data") data = Buffer.from(cell);
     else members.set(name, cell);
@@ -133,10 +133,6 @@ function doubtAbout(name: string, cell: string, options: CellOptions): string | 
   return mayBeMissing
     ? `${cell} may be text or a missing value. Add --null '${cell}' if it is a missing value, or --null '' if it is text.`
     : undefined;
-}
-
-function invalidCell(field: string, description: string): ParsedEvent {
-  return { violations: [{ field, description, reason: "INVALID_ATTRIBUTES" }] };
 }
 
 /** `trim` also removes a byte order mark. */

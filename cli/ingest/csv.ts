@@ -13,7 +13,13 @@ import {
   UNCLOSED_QUOTE,
 } from "./csv-row.ts";
 import { type Line, readLines } from "./lines.ts";
-import { ENCODING_ADVICE, type InputRecord, MAX_RECORD_BYTES } from "./record.ts";
+import {
+  ENCODING_ADVICE,
+  type InputRecord,
+  MAX_RECORD_BYTES,
+  type RecordContent,
+  ROWS_ADVICE,
+} from "./record.ts";
 
 const MAX_TITLE_LINES = 20;
 const MAX_SHOWN_CHARACTERS = 200;
@@ -21,6 +27,28 @@ const MAX_SHOWN_CHARACTERS = 200;
 const LOOKS_LIKE_ROW = /^(?:[^,;\t|]+[,;\t|]+){2}[^,;\t|]/;
 const HEADER_ADVICE =
   "CSV needs a row of attribute names, including id, source, type and time, separated by commas, semicolons, tabs or |.";
+
+/** What the columns of a table mean. */
+export interface CsvFormat {
+  /** Returns the header if the line is one, rather than a title. Throws a UsageError if the header is invalid. */
+  parseHeader(text: string): Header | undefined;
+  /** Whether a row below `current` is the header of another table, as in concatenated files. */
+  isHeaderRow(cells: readonly string[], current: Header): boolean;
+  /** Says what to do about a table that begins with this line, and has no header. */
+  headerAdvice(firstRow: string): string;
+  /** Must be called once for each row, in the order of the input. */
+  interpret(header: Header, cells: Cells, raw: Buffer): RecordContent;
+}
+
+/** Reads a table whose columns are the attributes of events. */
+export function attributesFormat(options: CellOptions): CsvFormat {
+  return {
+    parseHeader,
+    isHeaderRow,
+    headerAdvice: () => `${HEADER_ADVICE} ${ROWS_ADVICE}`,
+    interpret: (header, cells) => ({ parse: () => parseRow(header, cells, options) }),
+  };
+}
 
 /**
  * Yields one record per row, skipping empty rows, and reporting each line above the header to `onTitle`. Throws a
@@ -31,11 +59,11 @@ const HEADER_ADVICE =
  */
 export async function* readCsv(
   input: AsyncIterable<Buffer>,
-  options: CellOptions,
+  format: CsvFormat,
   onTitle: (line: number) => void,
 ): AsyncGenerator<InputRecord> {
   const lines = readLines(input);
-  let header = await findHeader(lines, onTitle);
+  let header = await findHeader(lines, format, onTitle);
   let open: Line[] = [];
   let bytes = 0;
 
@@ -55,12 +83,12 @@ export async function* readCsv(
     const row = end();
     const split = isContinued ? splitRow(join(row).toString(), header) : step;
     if (!isContinued && step.cells.every((cell) => cell.trim() === "")) return;
-    if (!isContinued && isHeaderRow(step.cells)) header = parseHeader(text) ?? header;
-    else yield recordOf(row, header, split, options);
+    if (!isContinued && format.isHeaderRow(step.cells, header)) header = format.parseHeader(text) ?? header;
+    else yield recordOf(row, header, split, format);
   }
   function* reject(error: string): Generator<InputRecord> {
     const [first, ...rest] = end();
-    yield recordOf([first!], header, { error }, options);
+    yield recordOf([first!], header, { error }, format);
     for (const line of rest) yield* add(line);
   }
   function end(): readonly Line[] {
@@ -73,7 +101,11 @@ export async function* readCsv(
   while (open.length > 0) yield* reject(UNCLOSED_QUOTE);
 }
 
-async function findHeader(lines: AsyncIterator<Line>, onTitle: (line: number) => void): Promise<Header> {
+async function findHeader(
+  lines: AsyncIterator<Line>,
+  format: CsvFormat,
+  onTitle: (line: number) => void,
+): Promise<Header> {
   const titles: number[] = [];
   /** The line that was probably meant as the header. */
   let firstRow = "";
@@ -81,7 +113,7 @@ async function findHeader(lines: AsyncIterator<Line>, onTitle: (line: number) =>
     const next = await lines.next();
     if (next.done === true) break;
     const text = next.value.bytes.toString().replace(/^\ufeff/, "");
-    const header = parseHeader(text);
+    const header = format.parseHeader(text);
     if (header !== undefined) {
       for (const title of titles) onTitle(title);
       return header;
@@ -92,20 +124,17 @@ async function findHeader(lines: AsyncIterator<Line>, onTitle: (line: number) =>
       titles.push(next.value.number);
     }
   }
-  if (titles.length === 0) throw new UsageError(`The input is empty. ${HEADER_ADVICE}`);
+  if (titles.length === 0) throw new UsageError(`The input is empty. ${format.headerAdvice("")}`);
   const shown = withoutControls(JSON.stringify(firstRow.slice(0, MAX_SHOWN_CHARACTERS)));
-  throw new UsageError(`No CSV header found: the table begins with ${shown}. ${HEADER_ADVICE}`);
+  throw new UsageError(
+    `No CSV header found: the table begins with ${shown}. ${format.headerAdvice(firstRow)}`,
+  );
 }
 
-function recordOf(lines: readonly Line[], header: Header, cells: Cells, options: CellOptions): InputRecord {
+function recordOf(lines: readonly Line[], header: Header, cells: Cells, format: CsvFormat): InputRecord {
   const { number, position } = lines.at(-1)!;
-  return {
-    line: number,
-    raw: join(lines),
-    position,
-    header: header.text,
-    parse: () => parseRow(header, cells, options),
-  };
+  const raw = join(lines);
+  return { line: number, raw, position, header: header.text, ...format.interpret(header, cells, raw) };
 }
 
 function join(lines: readonly Line[]): Buffer {

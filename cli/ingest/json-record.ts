@@ -1,13 +1,13 @@
 import { isUtf8 } from "node:buffer";
 
 import { parseCloudEvent, type ParsedEvent } from "../../sdk/index.ts";
-import { ENCODING_ADVICE, invalid } from "./record.ts";
+import { ENCODING_ADVICE, invalid, invalidField } from "./record.ts";
 import { toRfc3339 } from "./time.ts";
 
 export const BYTE_ORDER_MARK: Buffer = Buffer.from("\ufeff");
 
 /** How much of a malformed record is searched for the cause. */
-const DIAGNOSED_BYTES = 65_536;
+const DIAGNOSED_CHARACTERS = 65_536;
 const STRING_OR_REST = /"[^"\\]*(?:\\.[^"\\]*)*"?/g;
 const STRING_OR_BRACKET = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]]/g;
 const STRING_VALUE = /^(\s*:\s*)"([^"\\]{1,64})"/;
@@ -34,9 +34,14 @@ export function parseJsonRecord(raw: Buffer, zone: string | undefined): ParsedEv
   if (parsed.violations.some(({ field }) => field === "time"))
     return parseWithLenientTime(json.toString(), zone) ?? parsed;
   if (parsed.violations[0]?.reason !== "MALFORMED") return parsed;
-  const syntax = json.toString("utf8", 0, DIAGNOSED_BYTES).replace(STRING_OR_REST, "0").trim();
-  const mistake = MISTAKES.find(([pattern]) => pattern.test(syntax));
-  return mistake === undefined ? parsed : invalid(mistake[1]);
+  const advice = diagnoseJson(json.toString());
+  return advice === undefined ? parsed : invalid(advice);
+}
+
+/** Names the cause if malformed JSON has a common mistake. */
+export function diagnoseJson(text: string): string | undefined {
+  const syntax = text.slice(0, DIAGNOSED_CHARACTERS).replace(STRING_OR_REST, "0").trim();
+  return MISTAKES.find(([pattern]) => pattern.test(syntax))?.[1];
 }
 
 /** Rewrites the event's own time in valid JSON, and leaves every byte of its data alone. */
@@ -48,8 +53,7 @@ function parseWithLenientTime(json: string, zone: string | undefined): ParsedEve
     const value = depth === 1 && token === '"time"' ? STRING_VALUE.exec(json.slice(end)) : null;
     if (value === null) continue;
     const result = toRfc3339(value[2]!, zone);
-    if ("error" in result)
-      return { violations: [{ field: "time", description: result.error, reason: "INVALID_ATTRIBUTES" }] };
+    if ("error" in result) return invalidField("time", result.error);
     return parseCloudEvent(
       `${json.slice(0, end)}${value[1]}"${result.time}"${json.slice(end + value[0].length)}`,
     );

@@ -1,7 +1,6 @@
-import { type ParsedEvent } from "../../sdk/index.ts";
 import { ByteReader, isLineEnd } from "./byte-reader.ts";
-import { BYTE_ORDER_MARK, parseJsonRecord } from "./json-record.ts";
-import { type InputRecord, invalid, KEPT_BYTES, MAX_RECORD_BYTES } from "./record.ts";
+import { BYTE_ORDER_MARK } from "./json-record.ts";
+import { type InputRecord, invalid, KEPT_BYTES, MAX_RECORD_BYTES, type RecordContent } from "./record.ts";
 
 const codeOf = (character: string): number => character.charCodeAt(0);
 const [OPEN_OBJECT, CLOSE_OBJECT, OPEN_ARRAY, CLOSE_ARRAY] = ["{", "}", "[", "]"].map(codeOf);
@@ -21,18 +20,18 @@ const UNCLOSED_ARRAY = invalid("The array has no closing bracket. The input may 
 
 /**
  * Yields the objects of a JSON input: one per line, indented, concatenated, or in arrays. After a syntax error, reading
- * continues on the next line that can start a record.
+ * continues on the next line that can start a record. Calls `interpret` once for each, in the order of the input.
  */
 export async function* readJson(
   input: AsyncIterable<Buffer>,
-  zone: string | undefined,
+  interpret: (raw: Buffer) => RecordContent,
 ): AsyncGenerator<InputRecord> {
   const reader = new ByteReader(input);
-  const recordOf = (raw: Buffer, parse: () => ParsedEvent): InputRecord => ({
+  const recordOf = (raw: Buffer, content: RecordContent): InputRecord => ({
     line: reader.line,
     raw,
     position: reader.position,
-    parse,
+    ...content,
   });
   let isInArray = false;
   while ((await reader.peek(0)) !== undefined) {
@@ -51,16 +50,16 @@ export async function* readJson(
         const kept = reader.take(KEPT_BYTES);
         reader.take(length - KEPT_BYTES);
         await reader.skipLine();
-        yield recordOf(kept, () => TOO_LONG);
+        yield recordOf(kept, { parse: () => TOO_LONG });
       } else {
         const raw = reader.take(length);
-        yield recordOf(raw, () => parseJsonRecord(raw, zone));
+        yield recordOf(raw, interpret(raw));
       }
       // A malformed record runs to the end of its line, which may include the closing bracket.
       if (end === undefined && (await isAtEnd(reader, isInArray))) return;
     }
   }
-  if (isInArray) yield recordOf(Buffer.alloc(0), () => UNCLOSED_ARRAY);
+  if (isInArray) yield recordOf(Buffer.alloc(0), { parse: () => UNCLOSED_ARRAY });
 }
 
 /** Concatenated files can each start with a byte order mark. */

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 
+import { type RowOrigin } from "./record.ts";
 import { createRefusedFile, LINE_START, type RefusedFile, reopenRefusedFile } from "./refused-file.ts";
 import { openStateFile, type SendState, type StateFile } from "./send-state.ts";
 import { UsageError } from "../command/usage-error.ts";
@@ -62,6 +63,8 @@ export interface LedgerRecord {
   readonly position: number;
   /** The header of a CSV row, without which the row could not be sent again from the refused file. */
   readonly header?: string | undefined;
+  /** The same for a row that is a payload. */
+  readonly row?: RowOrigin | undefined;
 }
 
 /** A record waiting for its outcome. The methods throw if the refused file cannot be written. */
@@ -87,6 +90,8 @@ export interface LedgerFiles {
   /** Whether the user chose that name, in which case no other name is tried. */
   readonly isRefusedExplicit: boolean;
   readonly url: string;
+  /** The options that decide which events the records become. A run resumes only if they are the same. */
+  readonly options?: object | undefined;
 }
 
 /**
@@ -120,7 +125,7 @@ export function openLedger(files: LedgerFiles): Ledger {
     releaseState(state, start);
     throw error;
   }
-  const hash = createHash("sha256");
+  const hash = createHash("sha256").update(files.options === undefined ? "" : JSON.stringify(files.options));
   /** In input order, starting with the oldest unfinished record. */
   const pending: PendingRecord[] = [];
   let [records, refused, position, waitingBytes] = [start.records, start.refused, 0, 0];
@@ -143,9 +148,10 @@ export function openLedger(files: LedgerFiles): Ledger {
       refusedSha256: refusedFile.sha256,
     };
   };
+  const changed = files.options === undefined ? "The input has" : "The input or the options have";
   const inputChangedError = (): UsageError =>
     new UsageError(
-      `The input has changed since an earlier run sent ${plural(start.records, "record")}. Delete ${String(files.state)} to send all of it.`,
+      `${changed} changed since an earlier run sent ${plural(start.records, "record")}. Delete ${String(files.state)} to send all of it.`,
     );
   /** Counts and drops the leading finished records. */
   const advance = (): void => {
@@ -195,11 +201,12 @@ export function openLedger(files: LedgerFiles): Ledger {
         return undefined;
       }
       const done = Promise.withResolvers<void>();
-      const { raw, line, header } = record;
+      const { raw, line, header, row } = record;
       const entry: PendingRecord = {
         raw,
         line,
         header,
+        row,
         position: record.position,
         done,
         rejection: undefined,
@@ -262,7 +269,7 @@ function releaseState(state: StateFile | undefined, last: SendState): void {
   else state?.release(last);
 }
 
-function lineOf({ line, raw, header }: LedgerRecord, rejection: Rejection): string {
+function lineOf({ line, raw, header, row }: LedgerRecord, rejection: Rejection): string {
   const record = isUtf8(raw) ? { record: raw.toString("utf8") } : { record_base64: raw.toString("base64") };
-  return `${LINE_START}${String(line)},${JSON.stringify({ ...rejection, header, ...record }).slice(1)}`;
+  return `${LINE_START}${String(line)},${JSON.stringify({ ...rejection, header, ...record, row }).slice(1)}`;
 }

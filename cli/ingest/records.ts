@@ -1,18 +1,23 @@
-import { isUtf8 } from "node:buffer";
 import { extname } from "node:path";
 
-import { readCsv } from "./csv.ts";
-import { type CellOptions, parseHeader, parseRow, splitRow } from "./csv-row.ts";
+import { attributesFormat, readCsv } from "./csv.ts";
 import { toUtf8 } from "./encoding.ts";
 import { readJson } from "./json.ts";
 import { parseJsonRecord } from "./json-record.ts";
-import { type InputRecord, invalid } from "./record.ts";
+import { type InputRecord, type RecordContent } from "./record.ts";
+import { unwrapRefused } from "./refused-entry.ts";
+import { createRowIds } from "./rows/ids.ts";
+import { interpretObject } from "./rows/object.ts";
+import { type RowFlags, rowOptionsOf } from "./rows/options.ts";
+import { tableFormat } from "./rows/table.ts";
 
 /** How to read an input. "ndjson" and "json" are the same format. */
-export interface ReadOptions extends CellOptions {
+export interface ReadOptions extends RowFlags {
   readonly format?: "ndjson" | "json" | "csv";
   readonly encoding?: string;
 }
+
+const REFUSED_FILE = /\.refused(-\d+)?\.ndjson$/;
 
 /**
  * Yields the records of an input, whose name gives the default format. An invalid record never affects later ones.
@@ -24,7 +29,9 @@ export async function* readRecords(
   options: ReadOptions,
   onTitle: (line: number) => void,
 ): AsyncGenerator<InputRecord> {
-  const { format, encoding, timeZone } = options;
+  // A refused file is JSON in UTF-8, even if the command line that described its original is used again.
+  const { format, encoding }: ReadOptions = REFUSED_FILE.test(name) ? {} : options;
+  const { timeZone } = options;
   let [read, decoded] = [0, 0];
   const text = counted(
     toUtf8(
@@ -34,10 +41,19 @@ export async function* readRecords(
     (bytes) => (decoded += bytes),
   );
   const isCsv = format === undefined ? /^\.[ct]sv$/i.test(extname(name)) : format === "csv";
-  for await (const record of isCsv ? readCsv(text, options, onTitle) : readJson(text, timeZone)) {
+  const rows = rowOptionsOf(options);
+  using ids = createRowIds();
+  const context = { notation: options, rows, nextId: ids.next };
+  const interpretJson = (raw: Buffer): RecordContent => {
+    const refused = unwrapRefused(raw, context);
+    if (refused !== undefined) return refused;
+    return rows ? interpretObject(raw, rows, ids.next) : { parse: () => parseJsonRecord(raw, timeZone) };
+  };
+  const csvFormat = rows ? tableFormat(rows, ids.next) : attributesFormat(options);
+  for await (const record of isCsv ? readCsv(text, csvFormat, onTitle) : readJson(text, interpretJson)) {
     // Positions only drive the progress bar, so an estimate is enough for a converted input.
     const position = Math.round(record.position * (read / decoded));
-    yield { ...record, ...(isCsv ? undefined : unwrapRefused(record.raw, options)), position };
+    yield { ...record, position };
   }
 }
 
@@ -46,30 +62,4 @@ async function* counted(chunks: AsyncIterable<Buffer>, add: (bytes: number) => v
     add(chunk.length);
     yield chunk;
   }
-}
-
-/** Returns the record inside an entry of a refused file, or undefined for any other JSON. */
-function unwrapRefused(
-  json: Buffer,
-  options: CellOptions,
-): Pick<InputRecord, "raw" | "header" | "parse"> | undefined {
-  if (!json.includes('"violations"') || !isUtf8(json)) return undefined;
-  let entry: Readonly<Record<string, unknown>>;
-  try {
-    entry = { ...(JSON.parse(json.toString().trim()) as object) };
-  } catch {
-    return undefined;
-  }
-  const { specversion, record, header: text } = entry;
-  if (specversion !== undefined) return undefined;
-  if ("record_base64" in entry && record === undefined) {
-    const advice =
-      'The record is not UTF-8. Put its text in "record", or send the original file with --encoding.';
-    return { raw: json, parse: () => invalid(advice) };
-  }
-  if (typeof record !== "string") return undefined;
-  const raw = Buffer.from(record);
-  const header = typeof text === "string" ? parseHeader(text) : undefined;
-  if (header === undefined) return { raw, parse: () => parseJsonRecord(raw, options.timeZone) };
-  return { raw, header: header.text, parse: () => parseRow(header, splitRow(record, header), options) };
 }

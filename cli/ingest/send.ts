@@ -21,6 +21,7 @@ import { createOutageNotice, type OutageNotice, printNotice, reportIfUnreachable
 import { type InputRecord } from "./record.ts";
 import { type ReadOptions, readRecords } from "./records.ts";
 import { describeEarlierFiles } from "./refused-file.ts";
+import { addRowOptions, type RowOptions, rowOptionsOf } from "./rows/options.ts";
 
 interface Options extends ConnectionOptions, ReadOptions {
   readonly dryRun?: true;
@@ -48,6 +49,8 @@ export function define(command: WeirCommand): void {
         "JSON input has CloudEvents one per line, indented, or in an array. CSV input (.csv, .tsv) has a header row of " +
         'attribute names, optionally including "data", then one row per event; an empty cell is an absent attribute. A ' +
         "file of refused records can be corrected and sent again.\n\n" +
+        "With --rows-as-data, the input is an ordinary table or a log in JSON, and each row becomes the payload of an event. " +
+        "Sending the file again with the same options adds only the rows that are new.\n\n" +
         "Progress is saved in FILE.weir-send.json, so running the same command again resumes an interrupted run. Sending " +
         "an event twice is safe: Weir stores each source, id and time once.",
     )
@@ -86,16 +89,18 @@ export function define(command: WeirCommand): void {
       3: "sending was interrupted",
     })
     .handler(send);
+  addRowOptions(command);
 }
 
 async function send(options: Options, names: readonly string[]): Promise<number> {
+  const rows = rowOptionsOf(options);
   if (names.length > 1) checkSeveral(options, names);
   const connection = options.dryRun ? undefined : connect(options, createWeirClient);
   const checker = createChecker((message) => printNotice(process.stderr, message), options.dryRun);
   let code = 0;
   for (const name of names) {
     checker.startFile(name);
-    const file = { name, label: names.length > 1 ? `${name}: ` : "", options, checker };
+    const file = { name, label: names.length > 1 ? `${name}: ` : "", options, rows, checker };
     try {
       code = Math.max(code, await (connection === undefined ? checkFile(file) : sendFile(file, connection)));
     } catch (error) {
@@ -128,6 +133,7 @@ interface InputFile {
   /** What to print before the file's summary. */
   readonly label: string;
   readonly options: Options;
+  readonly rows: RowOptions | undefined;
   readonly checker: Checker;
 }
 
@@ -140,7 +146,7 @@ async function checkFile({ name, label, options, checker }: InputFile): Promise<
 }
 
 async function sendFile(
-  { name, label, options, checker }: InputFile,
+  { name, label, options, rows, checker }: InputFile,
   { url, client }: { readonly url: string; readonly client: WeirClient },
 ): Promise<number> {
   using input = await openInput(name);
@@ -150,6 +156,7 @@ async function sendFile(
     refused: options.refused ?? refusedFileOf(state && name),
     isRefusedExplicit: options.refused !== undefined,
     url,
+    options: rows,
   });
 
   using stop = stopOnSignals();

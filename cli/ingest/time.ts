@@ -1,12 +1,15 @@
 const TIME =
   /^(\d{4}-\d\d-\d\d)([Tt ])(\d\d:\d\d)(:\d\d(?:\.\d+)?)? ?(?:([Zz])|(UTC|GMT)|([+-]\d\d)(?::?(\d\d))?)?$/;
 
-/** Converts a time as spreadsheets and databases write it to RFC 3339. A time in RFC 3339 keeps its text. */
-export function toRfc3339(
-  cell: string,
-  zone: string | undefined,
-): { readonly time: string } | { readonly error: string } {
-  const quoted = JSON.stringify(cell.slice(0, 64));
+/** A time in RFC 3339, or why a text is not a time. */
+export type TimeResult = { readonly time: string } | { readonly error: string };
+
+/**
+ * Converts a time as spreadsheets and databases write it to RFC 3339. A time in RFC 3339 keeps its text. An error quotes
+ * `written`.
+ */
+export function toRfc3339(cell: string, zone: string | undefined, written: string = cell): TimeResult {
+  const quoted = JSON.stringify(written.slice(0, 64));
   const [, date, separator, minutes, seconds = ":00", z, utc, offsetHours, offsetMinutes = "00"] =
     TIME.exec(cell.trim()) ?? [];
   const local = `${date}${separator === "t" ? "t" : "T"}${minutes}${seconds}`;

@@ -139,6 +139,56 @@ test("reports a conflict across files, and accepts the corrected refused file", 
   expect(Object.fromEntries(await logged(source))).toEqual({ 1: '{"number":1}', 2: "second" });
 });
 
+const ROWS = ["--rows-as-data", "--type", "t", "--time-from", "Sold at"];
+
+test("sends a table's rows as data, then its corrected rows, and then the table when it has grown", async () => {
+  const source = `/cli/${randomUUID()}`;
+  const at = new Date().toISOString();
+  const args = ["send", "sales.csv", ...ROWS, "--source", source, "--numbers", "Total"];
+  const row = (total: string): string => `${at},007,${total}\n`;
+  write("sales.csv", `Sold at,Till,Total\n${row("1.50")}${row("1.50")}${row("1.5O")}`);
+  expect(await weirRun(args)).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/^sales\.csv:4: refused: Total: "1\.5O" is not a number/) as string,
+  });
+
+  // The corrected row equals two stored rows, and must not be taken for one of them.
+  write("sales.refused.ndjson", read("sales.refused.ndjson").replace(",1.5O", ",1.50"));
+  expect(await weirRun(["send", "sales.refused.ndjson"])).toMatchObject({ code: 0 });
+  const payload = `{"Sold at":"${at}","Till":"007","Total":1.50}`;
+  expect([...(await logged(source)).values()]).toEqual([payload, payload, payload]);
+
+  write("sales.csv", `${read("sales.csv")}${row("1.50")}`);
+  expect((await weirRun(args)).stdout).toMatch(/^3 events acknowledged, 1 refused/);
+  expect([...(await logged(source)).values()]).toEqual([payload, payload, payload, payload]);
+});
+
+test("resumes a table with the same ids, and only with the same options", async () => {
+  const source = `/cli/${randomUUID()}`;
+  const row = `${new Date().toISOString()},a\n`;
+  const args = ["send", "sales.csv", ...ROWS, "--source", source];
+  // The second header is invalid, which ends the run after its first two rows.
+  write("sales.csv", `Sold at,Till\n${row}${row}Sold at,Sold at\n${row}`);
+  expect((await weirRun(args)).code).toBe(2);
+  expect(JSON.parse(read("sales.csv.weir-send.json"))).toMatchObject({ records: 2 });
+
+  write("sales.csv", `Sold at,Till\n${row.repeat(3)}`);
+  expect(await weirRun([...args, "--subject-from", "Till"])).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("The input or the options have changed") as string,
+  });
+  expect((await weirRun(args)).code).toBe(0);
+  expect([...(await logged(source)).keys()].map((id) => id.slice(32)).toSorted()).toEqual(["-1", "-2", "-3"]);
+});
+
+test("prints one message for all rows that are too old, and still shows other rejections", async () => {
+  write("sales.csv", `Sold at\n${"2001-01-01 00:00Z\n".repeat(8)}2999-01-01 00:00Z\n`);
+  const { stdout, stderr } = await weirRun(["send", "sales.csv", ...ROWS, "--source", "/cli/old"]);
+  expect(stdout).toMatch(/^0 events acknowledged, 9 refused/);
+  expect(stderr.match(/WEIR_TIME_\w+/g)?.toSorted()).toEqual(["WEIR_TIME_AHEAD", "WEIR_TIME_BEHIND"]);
+  expect(stderr.match(/refused:/g)).toHaveLength(2);
+});
+
 test("numbers the refused file of a refused file", async () => {
   write("orders.refused.ndjson", "{}\n");
   expect((await weirRun(["send", "orders.refused.ndjson"])).code).toBe(1);

@@ -6,6 +6,9 @@ import { PULL_EXAMPLES } from "./pull-examples.ts";
 const TUTORIALS = "test/docs/tutorials.release.test.ts";
 const STRIPE_SECRET = "export STRIPE_WEBHOOK_SECRET=whsec_only_for_this_guide";
 const ORDERS_TABLE = `psql "$DATABASE_URL" -c 'create table if not exists orders (id int primary key, status text, total int)'`;
+const LAST_MONTH = Temporal.Now.plainDateISO().subtract({ months: 1 }).toPlainYearMonth().toString();
+/** Moves the tutorial's sales into the default time window. */
+const RECENT_SALES = { "2026-11": LAST_MONTH };
 const UNPERSISTABLE = `
   psql "$DATABASE_URL" -c "
     create or replace function reject() returns trigger language plpgsql as
@@ -38,9 +41,23 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "weir publish", prints: /^events\/%2Fshop:[^]*order-1/ },
     { has: "weir completion", after: "complete -p weir", prints: /^complete .* weir$/m },
   ],
+  "docs/getting-started/your-own-data.md": [
+    ...notRun("test/dev/start.slow.test.ts tests the launcher, which the suite has started.", "weir start"),
+    { has: "cat > sales.csv", replace: RECENT_SALES, after: "cat sales.csv", prints: /^Sold at,/ },
+    { has: "--rows-as-data", prints: /^6 events acknowledged, 0 refused/m },
+    { has: "weir stats", replace: RECENT_SALES, prints: /-02 +Coffee +2 +6\.4\b[^]*-04 +Tea +1 +8\.4\b/ },
+  ],
   "docs/guides/files.md": [
     {
-      has: "weir send",
+      has: "--rows-as-data",
+      before: `
+        printf 'Dropoff time,Passengers,Fare\\n%s 12:00,2,21.50\\n' ${LAST_MONTH}-02 > trips.csv
+        printf '{"meta":{"ts":%s},"user":{"id":7}}\\n' $(date +%s) > app.jsonl`,
+      after: `${stored("data.Fare > 20")}; ${stored("source = /app AND subject:*")}`,
+      prints: /"type":"trip\.ended","time":"[\d-]+T12:00:00-0[45]:00"[^]*"subject":"7"/,
+    },
+    {
+      has: "weir send --dry-run",
       before: `
         now=$(date -u +%Y-%m-%dT%H:%M:%SZ)
         printf 'id,source,type,time\\ncsv,/files,t,%s\\n' $now > orders.csv

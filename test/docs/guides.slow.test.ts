@@ -3,6 +3,7 @@ import { describeGuides } from "./guides.suite.ts";
 // The pages that most readers need. The release tier runs them all.
 describeGuides([
   "README.md",
+  "docs/getting-started/your-own-data.md",
   "docs/guides/ingest.md",
   "docs/guides/webhooks.md",
   "docs/guides/deliveries.md",
