@@ -92,8 +92,8 @@ interface TakeOverRow {
 }
 
 /**
- * Another consumer group stores the topic in this database. The message names it and explains how to hand the topic
- * over.
+ * Another consumer group stores the topic in this database. The message names it, advises going back to it, and
+ * explains how to hand the topic over.
  */
 export class OtherGroupError extends Error {
   override readonly name = "OtherGroupError";
@@ -101,7 +101,9 @@ export class OtherGroupError extends Error {
   constructor(group: string, topic: string, other: string) {
     super(
       `The consumer group ${other} stores ${topic} in this database. Only one group can store a topic, so ${group} stores nothing. ` +
-        `To hand the topic over, run: ${weirCommand(`consumers stop ${other}`)}, then ${weirCommand(`consumers clear-checkpoints ${other}`)}`,
+        `Set WEIR_PERSIST_GROUP back to ${other}, and restart Weir. ` +
+        "Hand the topic over only if you need the new name, because the new group reads the log again, which can bring resolved dead letters back as unresolved. " +
+        `To do so, run: ${weirCommand(`consumers stop ${other}`)}, then ${weirCommand(`consumers clear-checkpoints ${other}`)}`,
     );
   }
 }

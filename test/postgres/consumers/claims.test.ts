@@ -158,6 +158,9 @@ test("a second group cannot store a topic until the first group's checkpoints ar
     stored({ written: 10 }),
   );
 
+  expect(message).toMatch(
+    /Set WEIR_PERSIST_GROUP back to weir\.persist\.v1.*reads the log again.*consumers stop/,
+  );
   expect(message).toContain("npm run weir -- consumers clear-checkpoints weir.persist.v1");
   await transaction(suite.db, (tx) => clearCheckpoints(tx, createEventStore(suite.db), partition.group));
   const second = await takeOver(suite.db, another);
