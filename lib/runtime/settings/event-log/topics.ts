@@ -33,7 +33,7 @@ export const TOPICS = defineGroup({
       schema: eventLogName,
       default: "weir.events.v1",
       unit: "topic",
-      description: "The events topic.",
+      description: "The events topic in Kafka. It has no effect on a log in PostgreSQL.",
     },
     eventsPartitions: {
       name: "WEIR_TOPIC_EVENTS_PARTITIONS",
@@ -63,7 +63,7 @@ export const TOPICS = defineGroup({
       schema: eventLogName,
       default: "weir.events.v1.dlq",
       unit: "topic",
-      description: "The dead-letter topic.",
+      description: "The dead-letter topic in Kafka. It has no effect on a log in PostgreSQL.",
     },
     deadLettersPartitions: {
       name: "WEIR_TOPIC_DEAD_LETTERS_PARTITIONS",
