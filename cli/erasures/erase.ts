@@ -1,5 +1,6 @@
 import { buffer } from "node:stream/consumers";
 
+import { HOW_TO_FINISH } from "../../lib/frontend/erasures.ts";
 import { ErasureState } from "../../sdk/admin.ts";
 import { type Context, handle } from "../command/admin.ts";
 import { integer } from "../command/arguments.ts";
@@ -28,8 +29,11 @@ const WHAT_A_FILTER_MISSES =
 const WHAT_A_TEXT_MISSES =
   "An erased event keeps its source, id, type and tenant, even if they have the text.\n";
 const UNFINISHED_DELIVERIES =
-  "The erasure is refused while those deliveries are unfinished. Let them finish, and retry the failed ones. " +
+  `The erasure is refused while those deliveries are unfinished or failed. ${HOW_TO_FINISH} ` +
   "Or add --cancel-deliveries, and they are never sent.\n";
+const WAITS_FOR_STORING =
+  "The erasure waits until the accepted events are stored, because they may have deliveries to make. " +
+  "If storing takes more than ten seconds, it is refused. To see why storing is behind, run: weir status\n";
 
 /** Defines `weir erase`. */
 export function define(command: WeirCommand): void {
@@ -49,13 +53,10 @@ export function define(command: WeirCommand): void {
     .option("--yes", "erase, instead of showing what would be erased")
     .option("--reason <text>", "why, such as a ticket number; it is kept, so do not name the person")
     .option("--expected-count <n>", "the number of matching events, required above 10,000", integer(0))
-    .option(
-      "--cancel-deliveries",
-      "allow the erasure to cancel pending, retrying and failed deliveries for good",
-    )
+    .option("--cancel-deliveries", "allow the erasure to cancel unfinished or failed deliveries for good")
     .option("--no-wait", "return once the erasure has started");
   handle(command, ERASE_SCOPE, erase, {
-    1: "the expected count is missing or wrong, deliveries are unfinished, or the erasure was cancelled",
+    1: "the expected count is missing or wrong, deliveries are unfinished or failed, or the erasure was cancelled",
   });
 }
 
@@ -91,13 +92,14 @@ async function erase(
   );
   process.stderr.write(erasure.byText ? WHAT_A_TEXT_MISSES : WHAT_A_FILTER_MISSES);
   if (!yes && erasure.state === ErasureState.COMPLETED) {
-    const { events } = erasure.counts!;
+    const { events, unstoredRecords } = erasure.counts!;
     const flags = events > MAX_UNCONFIRMED ? `--yes --expected-count ${events}` : "--yes";
     process.stderr.write(
       `This is a plan, and nothing was changed. Add ${flags} to erase. That cannot be undone.\n`,
     );
     if (!cancelDeliveries && erasure.unfinishedDeliveries.some(({ expectation }) => !expectation))
       process.stderr.write(UNFINISHED_DELIVERIES);
+    if (!cancelDeliveries && !erasure.byText && unstoredRecords > 0n) process.stderr.write(WAITS_FOR_STORING);
   }
   return erasure.state === ErasureState.CANCELLED ? 1 : 0;
 }

@@ -56,7 +56,7 @@ export function define(command: WeirCommand): void {
   handle(
     add(
       "apply",
-      "Erase everything in an exported list again, such as after a restore, and cancel its unfinished deliveries",
+      "Erase everything in an exported list again, such as after a restore, and cancel its unfinished or failed deliveries",
     )
       .argument("<file>", "the output of `weir erasures export`, or - for standard input")
       .option("--yes", "erase, instead of only checking the file")

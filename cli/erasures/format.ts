@@ -1,3 +1,4 @@
+import { wasRefused } from "../../lib/frontend/erasures.ts";
 import { type Erasure, ErasureState } from "../../sdk/admin.ts";
 import { fields, nameOf, table, time } from "../command/layout.ts";
 import { withoutControls } from "../output/control-characters.ts";
@@ -10,6 +11,7 @@ const ifAny = (value: bigint | undefined, text = ""): string | false =>
 /** Describes an erasure or a dry run, with what it leaves behind. */
 export function describeErasure(erasure: Erasure): string {
   const { counts, dryRun, kafkaExpireTime, unreachedOutboxes } = erasure;
+  const hasCounts = !wasRefused(erasure);
   const summary = fields([
     ["name", erasure.name],
     ["state", erasure.name !== "" && `${nameOf(ErasureState, erasure.state)}${noteOn(erasure)}`],
@@ -18,12 +20,15 @@ export function describeErasure(erasure: Erasure): string {
     ["reason", erasure.reason],
     ["started", !dryRun && `${time(erasure.startTime)} by ${erasure.startedBy}`],
     ["ended", time(erasure.endTime)],
-    ["read", erasure.byText && describeReading(erasure)],
-    ["events", count(counts?.events)],
-    ["dead letters", count(counts?.deadLetters)],
+    ["read", hasCounts && erasure.byText && describeReading(erasure)],
+    ["events", hasCounts && count(counts?.events)],
+    ["dead letters", hasCounts && count(counts?.deadLetters)],
     [
       "deliveries",
-      ifAny(counts?.cancelledDeliveries, dryRun ? " unfinished, which erasing would cancel" : " cancelled"),
+      ifAny(
+        counts?.cancelledDeliveries,
+        dryRun ? " unfinished or failed, which erasing would cancel" : " cancelled",
+      ),
     ],
     ["outbox entries", ifAny(counts?.outboxEntries)],
     [
@@ -43,7 +48,7 @@ export function describeErasure(erasure: Erasure): string {
   ]);
   return [
     summary,
-    listNames("Unfinished deliveries:", erasure.unfinishedDeliveries.map(describeDeliveries)),
+    listNames("Unfinished or failed deliveries:", erasure.unfinishedDeliveries.map(describeDeliveries)),
     listNames("Cancelled deliveries:", erasure.cancelledDeliveries.map(describeDeliveries)),
     listNames("The first events:", dryRun ? erasure.examples : []),
     listNames(`The first near misses. ${LEFT_ALONE}`, erasure.nearMissExamples),

@@ -54,7 +54,7 @@ it("cancels an unfinished delivery only if that is chosen", async () => {
   const erase = page.getByRole("dialog").getByRole("button", { name: "Erase", exact: true });
   await erase.click();
   await page.getByText("Nothing was erased").waitFor();
-  await page.getByLabel("Cancel unfinished deliveries").check();
+  await page.getByLabel("Cancel unfinished or failed deliveries").check();
   await erase.click();
   await expectText(page, "These deliveries were cancelled");
   await expectText(page, "1 of subscriptions/payouts");

@@ -78,8 +78,8 @@ test.each([
     const command = ["erase", ...argumentsOf(payouts)];
 
     const plan = await weir(...command);
-    expect(plan.stdout).toMatch(/^deliveries +1 unfinished/m);
-    expect(plan.stdout).toContain(`Unfinished deliveries:\n  1 of ${payouts.name}\n`);
+    expect(plan.stdout).toMatch(/^deliveries +1 unfinished or failed/m);
+    expect(plan.stdout).toContain(`Unfinished or failed deliveries:\n  1 of ${payouts.name}\n`);
     expect(plan.stderr).toContain("--cancel-deliveries");
 
     const refused = await weir(...command, "--yes");
@@ -87,6 +87,9 @@ test.each([
     expect(refused.stdout + refused.stderr).toMatch(
       new RegExp(`Nothing was erased.* 1 of ${payouts.name}\\..*--cancel-deliveries`),
     );
+    for (const advice of [plan.stderr, refused.stdout + refused.stderr])
+      expect(advice).toMatch(/resume a paused subscription.*scheduled/);
+    expect(refused.stdout).not.toMatch(/^(read|events) /m);
     expect(await isErased(payouts, "order")).toBe(false);
     expect(await payouts.delivery("order")).toMatchObject({ state: DeliveryState.PENDING });
 
@@ -154,6 +157,7 @@ test("an event that is not stored yet keeps its delivery, unless the erasure may
   const consumer = { name: await consumerName(clients), wait: { seconds: 25n } };
   await clients.consumers.pauseConsumer(consumer);
   await clients.ingest.createEvent({ event: toMessage(sketch({ source: payouts.source, ...ORDER })) });
+  expect((await weir("erase", filterOf(payouts))).stderr).toMatch(/waits .* stored.* refused/);
 
   const containing = { text: BUYER, filter: filterOf(payouts) };
   const { name } = (await clients.erasures.startErasure({ containing, dryRun: false })).erasure!;

@@ -87,7 +87,7 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
   return (
     <ConfirmDialog
       title={TITLE}
-      description="This cannot be undone. While these events have deliveries that are pending, retrying or failed, nothing is erased unless you choose to cancel them."
+      description="This cannot be undone. While these events have deliveries that are unfinished or failed, nothing is erased unless you choose to cancel them."
       plan={async () =>
         dryRun === undefined
           ? api.erasures.startErasure({ ...request, dryRun: true })
@@ -117,7 +117,7 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
         <>
           <ErasureSummary erasure={erasure!} />
           <Checkbox
-            label="Cancel unfinished deliveries, so that they are never sent"
+            label="Cancel unfinished or failed deliveries, so that they are never sent"
             checked={cancelDeliveries}
             onChange={setCancelDeliveries}
           />

@@ -1,3 +1,4 @@
+import { wasRefused } from "#frontend/erasures.ts";
 import { type Erasure, ErasureState, type SubscriptionDeliveries } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { Count, EventLink, labelOf } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
@@ -8,6 +9,7 @@ import { Time } from "../ui/time.tsx";
 /** What an erasure removed or would remove, and what it leaves behind. */
 export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
   const { counts, dryRun, byText, scanTime, kafkaExpireTime, unreachedOutboxes } = erasure;
+  if (wasRefused(erasure)) return <p>No event was changed.</p>;
   const unexamined = (
     [
       [counts?.unexaminedPayloads, "unreadable payload"],
@@ -25,7 +27,7 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
           ["Events", <Count value={counts?.events} />],
           ["Dead letters", <Count value={counts?.deadLetters} />],
           [
-            dryRun ? "Unfinished deliveries" : "Cancelled deliveries",
+            dryRun ? "Unfinished or failed deliveries" : "Cancelled deliveries",
             <Count value={counts?.cancelledDeliveries} />,
           ],
           ["Outbox entries", dryRun ? undefined : <Count value={counts?.outboxEntries} />],
@@ -46,6 +48,9 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
       {Boolean(counts?.unstoredRecords) && (
         <Notice>
           Not stored yet: {plural(counts!.unstoredRecords, "record")}, among which more events may match.
+          {dryRun &&
+            !byText &&
+            " Unless it may cancel deliveries, the erasure waits up to ten seconds for storing, and is then refused."}
         </Notice>
       )}
       {Boolean(counts?.nearMisses) && (

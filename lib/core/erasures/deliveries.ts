@@ -1,6 +1,10 @@
 /** How long an erasure that may not cancel deliveries waits for them to finish, before it refuses. */
 export const DELIVERY_WAIT_MS = 5_000;
 
+/** How to get past the deliveries that keep an erasure from starting, without cancelling them. */
+export const HOW_TO_FINISH =
+  "Let them finish: resume a paused subscription, wait for scheduled deliveries or send them now, and retry the failed ones.";
+
 const MAX_SUBSCRIPTIONS = 100;
 /** More deliveries than this are a backlog, for which an erasure does not wait. */
 const MAX_AWAITED = 10_000;
@@ -57,8 +61,8 @@ export function describeRefusal({ bySubscription }: Unfinished): string | undefi
     .map(({ subscription, count }) => `${count} of ${subscription}`);
   if (blocking.length > named.length) named.push("and more, which a dry run lists");
   return (
-    `Nothing was erased, because the erasure would cancel deliveries that are pending, retrying or failed: ${named.join(", ")}. ` +
-    "Let them finish, and retry the failed ones. Or allow the erasure to cancel them for good, with " +
+    `Nothing was erased, because the erasure would cancel deliveries that are unfinished or failed: ${named.join(", ")}. ` +
+    `${HOW_TO_FINISH} Or allow the erasure to cancel them for good, with ` +
     "--cancel-deliveries (cancel_deliveries in the API)."
   );
 }
