@@ -3,9 +3,9 @@ import { type SubscriptionHealth } from "../../sdk/gen/weir/v1/subscription_pb.t
 import {
   BACKLOG_STAYS,
   cancelUnmatchedCommand,
-  countUnfinished,
   mayLeaveUnmatched,
 } from "../../lib/frontend/deliveries/backlog.ts";
+import { countDroppedByDeletion } from "../../lib/frontend/deliveries/drops.ts";
 import { isExpectation } from "../../lib/frontend/deliveries/expectations.ts";
 import { describeTrend } from "../../lib/frontend/deliveries/summary.ts";
 import { tenantIdIn } from "../../sdk/tenants.ts";
@@ -195,10 +195,10 @@ function catchUpOf({ health }: Subscription): string {
   return readTime ? `read up to ${time(readTime)}` : `${formatCount(Number(queued))} queued`;
 }
 
-/** The number of unfinished deliveries, including the scheduled ones. */
-export function unfinishedOf(subscription: Subscription): string {
-  const { count, isCapped } = countUnfinished(subscription);
-  return formatCount(Number(count)) + (isCapped ? "+" : "");
+/** The sentence that counts the deliveries that go with a deleted subscription. */
+export function describeDropped(subscription: Subscription, verb: "to drop" | "dropped"): string {
+  const { count, isCapped } = countDroppedByDeletion(subscription);
+  return `Unfinished or failed deliveries ${verb}: ${formatCount(Number(count))}${isCapped ? "+" : ""}.`;
 }
 
 function scheduledOf({ health }: Subscription): string {

@@ -2,8 +2,13 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
-import { countUnfinished, describeRetried, isHeld } from "../../lib/frontend/deliveries/backlog.ts";
-import { describeExpired, dropLimitOf, NO_DROP_LIMIT } from "../../lib/frontend/deliveries/drops.ts";
+import { describeRetried, isHeld } from "../../lib/frontend/deliveries/backlog.ts";
+import {
+  countDroppedByDeletion,
+  describeExpired,
+  dropLimitOf,
+  NO_DROP_LIMIT,
+} from "../../lib/frontend/deliveries/drops.ts";
 import { expectationKindOf } from "../../lib/frontend/deliveries/expectations.ts";
 import { duration, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -37,7 +42,7 @@ import {
   describeSubscriptions,
   describeUnsentFailures,
   describeWarnings,
-  unfinishedOf,
+  describeDropped,
 } from "./format.ts";
 import { listSubscriptions } from "./list.ts";
 import { addSecretOptions, readSecret, type SecretOptions } from "./secret.ts";
@@ -166,7 +171,7 @@ export function define(command: WeirCommand): void {
     },
   );
   handle(
-    add("delete", "Delete a subscription and cancel its unfinished deliveries").option(
+    add("delete", "Delete a subscription and drop its unfinished or failed deliveries").option(
       "--yes",
       "do not ask for confirmation",
     ),
@@ -338,16 +343,11 @@ async function remove({ client, options, print }: Context<{ yes?: true }>, id: s
   let maxDroppedDeliveries: number | undefined;
   if (!options.yes) {
     const { subscription } = await client.subscriptions.deleteSubscription({ name, validateOnly: true });
-    process.stderr.write(
-      `This deletes ${name}. Unfinished deliveries to cancel: ${unfinishedOf(subscription!)}.\n`,
-    );
+    process.stderr.write(`This deletes ${name}. ${describeDropped(subscription!, "to drop")}\n`);
     if (!(await confirm(id))) return 1;
-    maxDroppedDeliveries = dropLimitOf(countUnfinished(subscription!));
+    maxDroppedDeliveries = dropLimitOf(countDroppedByDeletion(subscription!));
   }
   const { subscription } = await client.subscriptions.deleteSubscription({ name, maxDroppedDeliveries });
-  await print(
-    [subscription!],
-    `Deleted ${name}. Unfinished deliveries cancelled: ${unfinishedOf(subscription!)}.\n`,
-  );
+  await print([subscription!], `Deleted ${name}. ${describeDropped(subscription!, "dropped")}\n`);
   return 0;
 }

@@ -200,20 +200,17 @@ async function deleteTenant(context: Context<PlanOptions>, id: string): Promise<
   const name = tenantName(id);
   const run = async (dryRun: boolean, maxDroppedDeliveries?: number) => {
     const response = await context.client.tenants.deleteTenant({ name, dryRun, maxDroppedDeliveries });
-    const cancelled = { count: response.cancelledDeliveries, isCapped: response.cancelledDeliveriesCapped };
+    const dropped = { count: response.cancelledDeliveries, isCapped: response.cancelledDeliveriesCapped };
     const counts = `${plural(response.tokenCount, "token")} and ${plural(response.subscriptionCount, "subscription")}`;
     return {
       response,
-      cancelled,
-      text: `${dryRun ? "Would delete" : "Deleted"} ${name} with ${counts}, and ${dryRun ? "cancel" : "cancelled"} ${describeDropCount(cancelled)}. Its events stay.\n`,
+      dropped,
+      text: `${dryRun ? "Would delete" : "Deleted"} ${name} with ${counts}, and ${dryRun ? "drop" : "dropped"} ${describeDropCount(dropped, "unfinished or failed")}. Its events stay.\n`,
     };
   };
   const plan = await run(true);
   return runPlan(context, { ...plan, isEmpty: false }, "delete", async () => {
-    const { response, text } = await run(
-      false,
-      context.options.yes ? undefined : dropLimitOf(plan.cancelled),
-    );
+    const { response, text } = await run(false, context.options.yes ? undefined : dropLimitOf(plan.dropped));
     await context.print([response], text);
   });
 }

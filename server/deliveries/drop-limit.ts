@@ -1,6 +1,11 @@
 import { Code } from "@connectrpc/connect";
 
-import { type DropCount, MAX_COUNTED_DROPS, NO_DROP_LIMIT } from "#core/deliveries/drop-limit.ts";
+import {
+  type DropCount,
+  type DropKind,
+  MAX_COUNTED_DROPS,
+  NO_DROP_LIMIT,
+} from "#core/deliveries/drop-limit.ts";
 
 import { invalidField, toConnectError } from "../rpc/errors.ts";
 
@@ -21,22 +26,25 @@ export function readDropLimit(
 /**
  * Throws TOO_MANY_DROPPED_DELIVERIES if a change would drop more deliveries than the limit.
  *
- * @param effect the start of the error's first sentence, such as "Deleting the tenant would cancel".
+ * @param effect the start of the error's first sentence, such as "The deletion would drop".
+ * @param kind which deliveries are counted.
  */
 export async function checkDropLimit(
   limit: number,
   effect: string,
   countDropped: () => Promise<DropCount>,
+  kind: DropKind = "unfinished",
 ): Promise<void> {
   if (limit === NO_DROP_LIMIT) return;
   const { count, isCapped } = await countDropped();
   if (!isCapped && count <= limit) return;
-  const dropped = `${isCapped ? "more than " : ""}${count} unfinished ${count === 1 ? "delivery" : "deliveries"}`;
+  const dropped = `${isCapped ? "more than " : ""}${count} ${kind} ${count === 1 ? "delivery" : "deliveries"}`;
   const summary = `${effect} ${dropped}, so nothing was changed.`;
+  const remedy = kind === "unfinished" ? "" : ", and retry the failed ones";
   throw toConnectError({
     code: Code.FailedPrecondition,
     reason: "TOO_MANY_DROPPED_DELIVERIES",
-    message: `${summary} The limit was ${limit}. Let the deliveries finish first. To drop them, raise max_dropped_deliveries, or make the change with the weir command and --yes.`,
+    message: `${summary} The limit was ${limit}. First let the deliveries finish${remedy}. To drop them, raise max_dropped_deliveries, or make the change with the weir command and --yes.`,
     metadata: { summary },
   });
 }

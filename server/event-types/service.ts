@@ -32,7 +32,9 @@ const TYPE_TOKENS = idTokens((type) => !type.includes("\0"));
 
 /** Implements weir.v1.EventTypeService. */
 export function createEventTypeService(
-  server: AdminContext<"readDatabase" | "storeOn" | "schema" | "schemaRunner" | "viewerOf" | "publicTypes">,
+  server: AdminContext<
+    "queueDatabase" | "readDatabase" | "storeOn" | "schema" | "schemaRunner" | "viewerOf" | "publicTypes"
+  >,
 ): ServiceImpl<typeof EventTypeService> {
   const { adminDatabase: database, adminLimiter: withPermit, schemaRunner, viewerOf, publicTypes } = server;
   const store = server.storeOn(server.readDatabase);
@@ -44,7 +46,7 @@ export function createEventTypeService(
   };
   const checkMakingPrivate = (type: string, dropLimit: number, context: HandlerContext) =>
     checkDropLimit(dropLimit, `Making ${quote(type)} private would cancel`, () =>
-      withPermit(context, () => countUnfinishedOfType(database, type)),
+      withPermit(context, () => countUnfinishedOfType(server.queueDatabase, type)),
     );
 
   return {
@@ -104,7 +106,7 @@ export function createEventTypeService(
         const cleared = findCleared(EventTypeSchema, updateMask?.paths ?? [], versions);
         const response = { eventType: versions.after, clearedFields: auditCleared(context, cleared) };
         if (!validateOnly || saved.public || !description.public) return response;
-        const unfinished = await withPermit(context, () => countUnfinishedOfType(database, type));
+        const unfinished = await withPermit(context, () => countUnfinishedOfType(server.queueDatabase, type));
         return {
           ...response,
           cancelledDeliveries: unfinished.count,

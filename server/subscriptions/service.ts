@@ -15,7 +15,7 @@ import {
   SubscriptionSchema,
   type SubscriptionService,
 } from "#gen/weir/v1/subscription_pb.ts";
-import { countNewlyTooOld, countUnfinishedOfSubscription } from "#postgres/deliveries/drop-counts.ts";
+import { countDroppedWithSubscription, countNewlyTooOld } from "#postgres/deliveries/drop-counts.ts";
 import { RecoveryLimitError, startCatchUp } from "#postgres/recoveries/catch-up.ts";
 import { type LockedQueue, type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { findSubscription, getSubscription } from "#postgres/subscriptions/read.ts";
@@ -252,9 +252,8 @@ export function createSubscriptionService(
       const subscription = await show(ref, context);
       if (etag !== "" && etag !== subscription.etag) throw etagMismatch(name, "deletion");
       if (validateOnly) return { subscription };
-      await checkDropLimit(dropLimit, "The deletion would cancel", () =>
-        withPermit(context, () => countUnfinishedOfSubscription(database, ref.id)),
-      );
+      const countDropped = () => withPermit(context, () => countDroppedWithSubscription(database, ref));
+      await checkDropLimit(dropLimit, "The deletion would drop", countDropped, "unfinished or failed");
       const isDeleted = await withPermit(context, () =>
         changeSubscription(database, ref, async (locked) => {
           if (isOutdated(etag, locked.subscription)) return false;

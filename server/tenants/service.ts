@@ -4,7 +4,7 @@ import { NO_DROP_LIMIT } from "#core/deliveries/drop-limit.ts";
 import { formatTenantName, parseTenantName, parseTokenName } from "#core/tenants/name.ts";
 import { isTenantId } from "#core/tenants/tenant.ts";
 import { type Tenant, TenantSchema, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
-import { countUnfinishedOfTenant } from "#postgres/deliveries/drop-counts.ts";
+import { countDroppedWithTenant } from "#postgres/deliveries/drop-counts.ts";
 import { readTenantHealth } from "#postgres/subscriptions/read.ts";
 import { markForRemoval } from "#postgres/subscriptions/removals.ts";
 import { changeSubscription, deleteSubscription } from "#postgres/subscriptions/store.ts";
@@ -165,8 +165,14 @@ export function createTenantService(
       const dropLimit = readDropLimit(request, NO_DROP_LIMIT);
       return withPermit(context, async (signal) => {
         const { tokenCount, subscriptionCount } = await getTenant(database, id, signal);
-        const cancelled = await countUnfinishedOfTenant(database, id);
-        if (!dryRun) await checkDropLimit(dropLimit, "The deletion would cancel", async () => cancelled);
+        const dropped = await countDroppedWithTenant(server.queueDatabase, id);
+        if (!dryRun)
+          await checkDropLimit(
+            dropLimit,
+            "The deletion would drop",
+            async () => dropped,
+            "unfinished or failed",
+          );
         auditOutcome(context, { tokenCount, subscriptionCount });
         if (!dryRun) {
           // Tokens first, so that the tenant does not add subscriptions meanwhile.
@@ -185,8 +191,8 @@ export function createTenantService(
         return {
           tokenCount,
           subscriptionCount,
-          cancelledDeliveries: cancelled.count,
-          cancelledDeliveriesCapped: cancelled.isCapped,
+          cancelledDeliveries: dropped.count,
+          cancelledDeliveriesCapped: dropped.isCapped,
           dryRun,
         };
       });

@@ -369,7 +369,7 @@ test("--prune stays within the file's owners, skips weir listen's, and says what
   expect(await idsOf("unnamed")).toEqual(["a"]);
   expect((await weir("export --tenant named")).stdout).not.toContain("listen");
   expect((await apply("subscriptions: {}", {}, "--prune --dry-run")).stdout).toContain(
-    `Delete ${own.name}. Unfinished deliveries to cancel: 2.\n`,
+    `Delete ${own.name}. Unfinished or failed deliveries to drop: 2.\n`,
   );
 });
 
@@ -407,10 +407,10 @@ test("a token that may only read exports variables for URLs, and no apply stores
     /Webhook +http:\/\/127\.0\.0\.1:1 +\(.*subscriptions\.write\)/,
   );
 
-  const { code, stderr } = await apply(original, asReader, "--dry-run");
-  expect(code).toBe(2);
-  expect(stderr).toMatch(/webhook\.url: .*could not be compared.*subscriptions\.write/);
-  expect(stderr).toMatch(/webhook\.oauth\.token_url: .*could not be compared/);
+  expect(await apply(original, asReader)).toMatchObject({
+    stdout: "",
+    stderr: expect.stringContaining("subscriptions.write"),
+  });
 
   expect((await weir("export FILE", asReader)).stderr).toMatch(/2 URLs.*subscriptions\.write/);
   const exported = readFileSync(FILE, "utf8");
@@ -426,6 +426,52 @@ test("a token that may only read exports variables for URLs, and no apply stores
     code: 2,
     stderr: expect.stringMatching(/webhook\.url: .*Its value is needed/),
   });
+});
+
+test("a dry run with a token that may only read compares what it can, and names the rest", async () => {
+  const hook = (origin: string, more = "") =>
+    `hook: {webhook: {url: '${origin}/ping/5f0c', headers: {X-Key: {env: KEY}${more}}}}`;
+  const jobs = "jobs: {pull: {}, filter: 'type = a', retry: {max_age: 1h}}";
+  await apply(fileOf("drift", hook("http://127.0.0.1:1"), jobs), { KEY: "s3cret" });
+  const asReader = { WEIR_TOKEN: await fixture.weir.token({ scope: "subscriptions.read" }) };
+
+  const exported = (await weir("export --tenant drift", asReader)).stdout;
+  const same = await apply(exported, asReader, "--prune --dry-run");
+  expect(same).toMatchObject({ code: 0, stdout: "No difference in what could be compared.\n" });
+  expect(same.stderr.trimEnd().split("\n")).toEqual([
+    expect.stringContaining("subscriptions.write"),
+    "Not compared in tenants/drift/subscriptions/hook: webhook.url, webhook.headers.X-Key",
+  ]);
+
+  const moved = hook("http://127.0.0.1:2", ", X-New: {env: KEY}");
+  const drifted = fileOf("drift", moved, "jobs: {pull: {}, retry: {max_age: 2h}}", "added: {pull: {}}");
+  const withKey = { ...asReader, KEY: "s3cret" };
+  const { code, stdout } = await apply(drifted, withKey, "--dry-run");
+  expect(code).toBe(0);
+  expect(
+    stdout
+      .split("\n")
+      .filter((line) => /^(\w|  [-+~])/.test(line))
+      .toSorted(),
+  ).toEqual(
+    [
+      "Change tenants/drift/subscriptions/hook",
+      '  - webhook.url: "http://127.0.0.1:1"',
+      '  + webhook.url: "http://127.0.0.1:2/ping/5f0c"',
+      "  + webhook.headers.X-New: (secret)",
+      "Change tenants/drift/subscriptions/jobs",
+      '  - filter: "type = a"',
+      '  - retry.max_age: "1h"',
+      '  + retry.max_age: "2h"',
+      "Create tenants/drift/subscriptions/added",
+    ].toSorted(),
+  );
+  expect((await apply(drifted, withKey, "--dry-run --json")).stdout).toSatisfy(
+    (json: string) => json.includes("subscriptions/added") && !json.includes("s3cret"),
+  );
+  expect((await apply(fileOf("drift", jobs), asReader, "--prune --dry-run")).stdout).toMatch(
+    /^Delete tenants\/drift\/subscriptions\/hook\. .*\n$/,
+  );
 });
 
 test("--prune keeps the endpoints that a tenant made, unless that tenant runs it", async () => {

@@ -264,7 +264,7 @@ describe("subscriptions", () => {
     await confirm(page, "billing-sync", "Delete subscription");
     await expectText(
       page.getByRole("dialog"),
-      "would cancel 4 unfinished deliveries, so nothing was changed",
+      "would drop 4 unfinished or failed deliveries, so nothing was changed",
     );
     await button(page, "Delete subscription").click();
     await expect.poll(() => rows(page, "Subscriptions").count()).toBe(1);
@@ -380,7 +380,9 @@ it("starts one in the past with a delay, late_after and limits, which an edit ke
   await screenshot(page, "subscription-scheduled");
   await button(page, "More actions").click();
   await page.getByRole("menuitem", { name: "Delete…" }).click();
-  await expect.poll(() => page.getByRole("dialog").textContent()).toContain("Deliveries to cancel1");
+  await expect
+    .poll(() => page.getByRole("dialog").textContent())
+    .toContain("Unfinished or failed deliveries1");
   await clients.subscriptions.deleteSubscription({ name: subscription!.name });
 });
 

@@ -10,6 +10,7 @@ import { MAX_COUNTED_DROPS } from "#core/deliveries/drop-limit.ts";
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
+import { createWeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { runWithEnv, startCommand } from "../support/cli/command.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { queryOnce } from "../support/postgres/query.ts";
@@ -59,6 +60,16 @@ async function createBacklog() {
       await ingest.createEvent({ event, waitFor: Stage.STORED }, { timeoutMs: 25_000 });
       const backdate = `update delivery.delivery set age_from = now() - interval '2 h' where event_type = '${id}'`;
       await queryOnce(fixture.weir.databaseUrl, backdate);
+    },
+    /** Makes the waiting deliveries fail, and returns their names. */
+    async fail(): Promise<string[]> {
+      const pulled = await deliveries.pullDeliveries({ subscription: name, maxCount: 10 });
+      await deliveries.rejectDeliveries({
+        subscription: name,
+        ackIds: pulled.deliveries.map(({ ackId }) => ackId),
+      });
+      const listed = await deliveries.listDeliveries({ parent: name, state: DeliveryState.FAILED });
+      return listed.deliveries.map((delivery) => delivery.name);
     },
     /** Checks that the subscription, its type and this many pending deliveries are as they were. */
     async expectIntact(pending: number): Promise<void> {
@@ -114,7 +125,7 @@ describe("a call", () => {
 
       const refusal = await rejectionOf(call(backlog, 1));
       expect(refusal).toMatchObject(REFUSED);
-      expect(refusal.message).toContain("2 unfinished deliveries");
+      expect(refusal.message).toMatch(/2 unfinished (or failed )?deliveries/);
       for (const invalid of [-2, MAX_COUNTED_DROPS + 1])
         expect((await rejectionOf(call(backlog, invalid))).code).toBe(Code.InvalidArgument);
       await backlog.expectIntact(2);
@@ -130,6 +141,49 @@ describe("a call", () => {
     await backlog.expectIntact(1);
 
     await call(await createBacklog());
+  });
+
+  it.each(Object.entries(DELETIONS))(
+    "of %s counts the failed deliveries, which it loses",
+    async (_method, call) => {
+      const backlog = await createBacklog();
+      await backlog.queue();
+      await backlog.fail();
+      await backlog.queue();
+
+      const refusal = await rejectionOf(call(backlog, 1));
+      expect(refusal).toMatchObject(REFUSED);
+      expect(refusal.message).toContain("2 unfinished or failed deliveries");
+      await call(backlog, 2);
+    },
+  );
+
+  it("that makes a type private drops no failed delivery, which can be retried once the type is public", async () => {
+    const { eventTypes, deliveries } = fixture.clients;
+    const backlog = await createBacklog();
+    await backlog.queue();
+    const [failed] = await backlog.fail();
+    await eventTypes.deleteEventType({ name: backlog.type });
+    await eventTypes.updateEventType({ eventType: { name: backlog.type, public: true } });
+    const { delivery } = await deliveries.retryDelivery({ name: failed! });
+    expect(delivery!.state).toBe(DeliveryState.PENDING);
+  });
+
+  it("by a tenant counts only the failed deliveries that the tenant can see", async () => {
+    const { eventTypes, tenants } = fixture.clients;
+    const backlog = await createBacklog();
+    await backlog.queue();
+    await backlog.fail();
+    await eventTypes.deleteEventType({ name: backlog.type });
+    const deletion = { name: backlog.name, maxDroppedDeliveries: 0 };
+    expect(await rejectionOf(fixture.clients.subscriptions.deleteSubscription(deletion))).toMatchObject(
+      REFUSED,
+    );
+
+    const { secret } = await tenants.createTenantToken({ parent: backlog.tenant });
+    const { subscriptions } = createWeirDeliveryClient({ baseUrl: fixture.weir.baseUrl, token: secret });
+    const { subscription } = await subscriptions.deleteSubscription(deletion);
+    expect(subscription!.health!.failed).toBe(0n);
   });
 
   it("that only describes a public type, or sets a maximum age that expires nothing, needs no limit", async () => {
@@ -167,7 +221,7 @@ function writeSubscriptions(tenant: string, subscriptions: string): string {
 describe.each<[string, (backlog: Backlog) => { args: string[]; word: string; plan: string }]>([
   [
     "subscriptions delete",
-    ({ name }) => ({ args: [name], word: name, plan: "Unfinished deliveries to cancel: 1." }),
+    ({ name }) => ({ args: [name], word: name, plan: "Unfinished or failed deliveries to drop: 1." }),
   ],
   [
     "subscriptions update",
@@ -190,10 +244,13 @@ describe.each<[string, (backlog: Backlog) => { args: string[]; word: string; pla
     ({ id }) => ({
       args: [writeSubscriptions(id, "")],
       word: "apply",
-      plan: "Unfinished deliveries to cancel: 1.",
+      plan: "Unfinished or failed deliveries to drop: 1.",
     }),
   ],
-  ["tenants delete", ({ id }) => ({ args: [id], word: "delete", plan: "cancel 1 unfinished delivery" })],
+  [
+    "tenants delete",
+    ({ id }) => ({ args: [id], word: "delete", plan: "drop 1 unfinished or failed delivery" }),
+  ],
   ["types push", () => ({ args: [emptyFolder.path, "--prune"], word: "push", plan: "that is 1 delivery" })],
 ])("weir %s", (command, describeRun) => {
   it("drops no more deliveries than the user confirmed, and any number with --yes", async () => {
@@ -209,7 +266,7 @@ describe.each<[string, (backlog: Backlog) => { args: string[]; word: string; pla
     running.type(`${word}\n`);
     expect(await running.ended).toMatchObject({
       code: 1,
-      stdout: expect.stringContaining("2 unfinished deliveries, so nothing was changed"),
+      stdout: expect.stringMatching(/2 unfinished (or failed )?deliveries, so nothing was changed/),
     });
     await backlog.expectIntact(2);
 
@@ -217,6 +274,23 @@ describe.each<[string, (backlog: Backlog) => { args: string[]; word: string; pla
     await backlog.expectDropped();
   }, 60_000);
 });
+
+it("the plans of deletions count a failed delivery, and confirming one allows it", async () => {
+  const backlog = await createBacklog();
+  await backlog.queue();
+  await backlog.fail();
+  const prune = ["subscriptions", "apply", writeSubscriptions(backlog.id, ""), "--prune", "--dry-run"];
+  expect((await runWithEnv(env, prune)).stdout).toContain("failed deliveries to drop: 1.");
+  const ofTenant = await runWithEnv(env, ["tenants", "delete", backlog.id, "--dry-run"]);
+  expect(ofTenant.stdout).toContain("drop 1 unfinished or failed delivery");
+
+  const line = ["subscriptions", "delete", backlog.name];
+  const running = startCommand(line, { cwd: emptyFolder.path, env, isOnTerminal: true });
+  await expect.poll(() => running.written, { timeout: 20_000 }).toContain("to confirm:");
+  expect(running.written).toContain("failed deliveries to drop: 1.");
+  running.type(`${backlog.name}\n`);
+  expect(await running.ended).toMatchObject({ code: 0, stdout: expect.stringContaining("dropped: 1.") });
+}, 60_000);
 
 it("weir consumers restart --to latest does not skip an event that was accepted after its plan", async () => {
   const { group } = fixture.weir;

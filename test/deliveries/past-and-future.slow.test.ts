@@ -304,7 +304,7 @@ it("the CLI shows scheduled deliveries, and counts them as unfinished", async ()
   expect((await run(`deliveries get ${name}`)).stdout).toMatch(new RegExp(`^Scheduled for +${due}`, "m"));
   expect((await run("where /reminders 1")).stdout).toContain(`"scheduleTime":"${due}`);
 
-  expect((await manage("delete reminders")).stderr).toContain("Unfinished deliveries to cancel: 1.");
+  expect((await manage("delete reminders")).stderr).toContain("Unfinished or failed deliveries to drop: 1.");
   const updated = await manage("update reminders --delay 0 --filter source=/earlier");
   expect(updated.stdout).not.toContain("Delay");
   expect(updated.stderr).toContain("The backlog stays");

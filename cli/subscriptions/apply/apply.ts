@@ -1,5 +1,8 @@
-import { countUnfinished } from "../../../lib/frontend/deliveries/backlog.ts";
-import { dropLimitOf, NO_DROP_LIMIT } from "../../../lib/frontend/deliveries/drops.ts";
+import {
+  countDroppedByDeletion,
+  dropLimitOf,
+  NO_DROP_LIMIT,
+} from "../../../lib/frontend/deliveries/drops.ts";
 import { type Subscription, toApiJson } from "../../../sdk/deliveries.ts";
 import { type DeleteSubscriptionResponse } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "../../../sdk/index.ts";
@@ -7,11 +10,12 @@ import { Code, hasCode } from "../../command/failure.ts";
 import { toText } from "../../command/layout.ts";
 import { type PlanOptions, runPlan } from "../../command/subcommand.ts";
 import { type Context } from "../../deliveries/subcommand.ts";
-import { describeKeptBacklog, describeWarnings, unfinishedOf } from "../format.ts";
+import { describeDropped, describeKeptBacklog, describeWarnings } from "../format.ts";
 import { create, remove, update } from "./calls.ts";
+import { type Change } from "./change.ts";
 import { concealed, describePlan, describeSpared } from "./describe.ts";
 import { hasSigningSecret, includesPath } from "./fields.ts";
-import { type Change, type Plan } from "./plan.ts";
+import { type Plan } from "./plan.ts";
 
 /** After any other error, such as a timeout, the change may have been made. */
 const REJECTIONS = [
@@ -62,13 +66,10 @@ async function make(
 > {
   const { name } = change;
   if (change.action === "delete") {
-    const maxDroppedDeliveries = options.yes ? undefined : dropLimitOf(countUnfinished(change.before));
+    const maxDroppedDeliveries = options.yes ? undefined : dropLimitOf(countDroppedByDeletion(change.before));
     const response = await remove(client, change.before, { maxDroppedDeliveries });
     const subscription = concealed(response.subscription!);
-    return [
-      { ...response, subscription },
-      [`Deleted ${name}. Unfinished deliveries cancelled: ${unfinishedOf(subscription)}.`],
-    ];
+    return [{ ...response, subscription }, [`Deleted ${name}. ${describeDropped(subscription, "dropped")}`]];
   }
   const { wanted } = change;
   const describeNew = (warnings: readonly string[]): string =>

@@ -1,4 +1,5 @@
 import { withoutReadings } from "../../../lib/frontend/search/filter-text.ts";
+import { weirErrorOf } from "../../../sdk/index.ts";
 import { type WeirCommand } from "../../command/command.ts";
 import { type ConnectionOptions, isTenant } from "../../command/connection.ts";
 import { toText } from "../../command/layout.ts";
@@ -11,12 +12,15 @@ import { applyPlan } from "./apply.ts";
 import { exportSubscriptions } from "./export.ts";
 import { formatPath, includesPath, type Path, SIGNING_SECRET } from "./fields.ts";
 import { type Entry, pathOfOwner, readSubscriptionFile, rejectedFile, type Remark } from "./file.ts";
-import { planChanges } from "./plan.ts";
+import { type Plan, planChanges, type PlanRequest } from "./plan.ts";
 
 interface ApplyOptions extends PlanOptions, ConnectionOptions {
   readonly prune?: true;
   readonly updateSecrets?: true;
 }
+
+const NOT_VALIDATED =
+  "Without the scopes subscriptions.write and events.read, the file is not validated. Secrets, the paths of URLs and settings that are left to their defaults are not compared.";
 
 /** Adds `export` and `apply` to `weir subscriptions`. */
 export function defineFileCommands(command: WeirCommand): void {
@@ -44,28 +48,28 @@ export function defineFileCommands(command: WeirCommand): void {
         .argument("[file]", "the YAML file", "subscriptions.yaml")
         .option(
           "--prune",
-          "delete the other subscriptions of the owners that the file names, and cancel their deliveries. Receivers of alerts and endpoints that a tenant made stay",
+          "delete the other subscriptions of the owners that the file names, and drop their unfinished or failed deliveries. Receivers of alerts and endpoints that a tenant made stay",
         )
         .option(
           "--update-secrets",
           "send every credential again, even if it is unchanged, and replace the secrets of extra signatures",
         ),
     ),
-    "the scopes subscriptions.read, subscriptions.write and events.read",
+    "the scopes subscriptions.read, subscriptions.write and events.read, or only the first for a dry run that compares less",
     applyFile,
     { 1: "not confirmed, a subscription changed in the meantime, or an endpoint did not consent" },
   );
 }
 
 async function applyFile(context: Context<ApplyOptions>, path: string): Promise<number> {
-  const { client, options } = context;
+  const { options } = context;
   const { owners, entries, locate } = readSubscriptionFile(path);
   if (isTenant(options) && owners.length > 1) {
     const problem = "A tenant's token has one owner. Keep either subscriptions or that one tenant.";
     throw rejectedFile(path, locate([[["tenants"], problem]]));
   }
   const { prune, updateSecrets } = options;
-  const plan = await planChanges(client, {
+  const { plan, isValidated } = await planOrCompare(context, {
     wanted: entries,
     owners,
     prune,
@@ -80,6 +84,13 @@ async function applyFile(context: Context<ApplyOptions>, path: string): Promise<
     return [[...pathOfOwner(parent), id, ...at], cause + shown];
   });
   if (problems.length > 0) throw rejectedFile(path, locate(problems));
+  if (!isValidated) {
+    const lines = plan.uncompared.map(
+      ({ name, paths }) => `Not compared in ${name}: ${paths.map(formatPath).join(", ")}`,
+    );
+    process.stderr.write(toText([NOT_VALIDATED, ...lines]));
+    return applyPlan(context, plan, "apply");
+  }
 
   const warnings = entries.flatMap((entry) =>
     entry.unavailable
@@ -100,6 +111,20 @@ async function applyFile(context: Context<ApplyOptions>, path: string): Promise<
     await warnOfUnorderedSources(options, change.after);
   }
   return applyPlan(context, plan, "apply");
+}
+
+/** Plans the changes. If the token may not have them validated, a dry run compares what the token can read. */
+async function planOrCompare(
+  { client, options }: Context<ApplyOptions>,
+  request: PlanRequest,
+): Promise<{ readonly plan: Plan; readonly isValidated: boolean }> {
+  try {
+    return { plan: await planChanges(client, request), isValidated: true };
+  } catch (error) {
+    const reason = weirErrorOf(error)?.reason;
+    if (!options.dryRun || (reason !== "SCOPE_MISSING" && reason !== "TOKEN_READ_ONLY")) throw error;
+    return { plan: await planChanges(client, { ...request, comparesOnly: true }), isValidated: false };
+  }
 }
 
 /** Only a name in upper case is repeated, because any other may be a secret that was written in its place. */

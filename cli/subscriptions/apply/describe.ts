@@ -5,15 +5,25 @@ import { type Subscription, SubscriptionState } from "../../../sdk/deliveries.ts
 import { excerpt, nameOf, toText } from "../../command/layout.ts";
 import { formatTimestamp } from "../../command/time.ts";
 import { plural } from "../../output/progress.ts";
-import { unfinishedOf } from "../format.ts";
-import { hasToken, includesPath, isUrl, type Path, type Setting, settingsOf, withValues } from "./fields.ts";
-import { type Change, type Plan, type Spared } from "./plan.ts";
+import { describeDropped } from "../format.ts";
+import { type Change } from "./change.ts";
+import {
+  hasToken,
+  includesPath,
+  type Path,
+  type Setting,
+  settingsOf,
+  standInFor,
+  withValues,
+} from "./fields.ts";
+import { type Plan, type Spared } from "./plan.ts";
 
 /** A plan for people. It has no secret and no hidden value. */
-export function describePlan({ changes, others, spared }: Plan): string {
+export function describePlan({ changes, others, spared, uncompared }: Plan): string {
+  const nothing = uncompared.length === 0 ? "Nothing to change." : "No difference in what could be compared.";
   return toText([
     ...changes.flatMap(describeChange),
-    ...(changes.length === 0 ? ["Nothing to change."] : []),
+    ...(changes.length === 0 ? [nothing] : []),
     ...spared.map(describeSpared),
     ...(others > 0
       ? [`Keeping ${plural(others, "other subscription")}. --prune deletes what is not listed.`]
@@ -37,8 +47,7 @@ export function concealed(subscription: Subscription, hidden: readonly Path[] = 
 
 function describeChange(change: Change): string[] {
   const { name } = change;
-  if (change.action === "delete")
-    return [`Delete ${name}. Unfinished deliveries to cancel: ${unfinishedOf(change.before)}.`];
+  if (change.action === "delete") return [`Delete ${name}. ${describeDropped(change.before, "to drop")}`];
   const { hidden = [], unavailable = [], startTime } = change.wanted;
   const before = change.action === "update" ? change.before : undefined;
   const [was, is] = [before && settingsOf(before), settingsOf(change.after)];
@@ -74,9 +83,4 @@ function describeValue(setting: Setting, hidden: readonly Path[]): string {
 
 function isHidden(setting: Setting, hidden: readonly Path[]): boolean {
   return !setting.isSecret && (includesPath(hidden, setting.path) || hasToken(setting));
-}
-
-/** The origin of a URL, and nothing of any other text. */
-function standInFor({ field, value }: Setting): string {
-  return (isUrl(field) && URL.parse(value as string)?.origin) || "";
 }

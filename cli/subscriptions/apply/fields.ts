@@ -139,6 +139,29 @@ export function withValues(
   return fromJson(SubscriptionSchema, json);
 }
 
+/** Returns a copy of a subscription in which some settings are as in another one: with its value, or absent. */
+export function withSettingsOf(
+  subscription: Subscription,
+  other: Subscription,
+  paths: readonly Path[],
+): Subscription {
+  const json = toProtoJson(subscription);
+  const source = toProtoJson(other);
+  for (const path of paths) {
+    const value = getAt(source, path);
+    if (value !== undefined) setAt(json, path, value);
+    else delete (getAt(json, path.slice(0, -1)) as JsonObject | undefined)?.[path.at(-1)!];
+  }
+  return fromJson(SubscriptionSchema, json);
+}
+
+function getAt(object: JsonObject, path: Path): JsonValue | undefined {
+  return path.reduce<JsonValue | undefined>(
+    (parent, key) => (parent as JsonObject | undefined)?.[key],
+    object,
+  );
+}
+
 /** Sets a nested member, and adds the objects on the way. */
 export function setAt(object: JsonObject, path: Path, value: JsonValue): void {
   path.slice(0, -1).reduce((parent, key) => (parent[key] ??= {}) as JsonObject, object)[path.at(-1)!] = value;
@@ -151,6 +174,11 @@ export function hasSigningSecret({ destination }: Subscription): boolean {
 
 export function isUrl({ name }: DescField): boolean {
   return /(^|_)url$/.test(name);
+}
+
+/** The origin of a URL, and nothing of any other text. */
+export function standInFor({ field, value }: Setting): string {
+  return (isUrl(field) && URL.parse(value as string)?.origin) || "";
 }
 
 /** Whether a setting is a URL that seems to have a credential in it, although nobody has marked it as secret. */

@@ -4,7 +4,7 @@ import { invalidFile, reading, readText } from "../../files/documents.ts";
 import { isObject } from "../../files/exact-json.ts";
 import { createLineFinder, parseYaml } from "../../files/yaml.ts";
 import { formatPath, type Path } from "./fields.ts";
-import { type Wanted } from "./plan.ts";
+import { type Wanted } from "./change.ts";
 import { entriesOf, type FileSettings, readSettings, type Report } from "./read-settings.ts";
 
 /** A subscription in a file. */

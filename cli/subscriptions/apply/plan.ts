@@ -2,16 +2,16 @@ import { isDeepStrictEqual } from "node:util";
 import { isFieldSet } from "@bufbuild/protobuf";
 
 import { isAlertReceiver } from "../../../lib/frontend/deliveries/alerts.ts";
-import { type DropCount } from "../../../lib/frontend/deliveries/drops.ts";
 import { isFifoQueue } from "../../../lib/frontend/deliveries/urls.ts";
 import { expectationKindOf } from "../../../lib/frontend/deliveries/expectations.ts";
 import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
 import { WebhookSchema } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "../../../sdk/index.ts";
 import { Code, hasCode } from "../../command/failure.ts";
-import { type Timestamp } from "../../command/time.ts";
 import { missingCredentialsIn } from "../format.ts";
-import { create, listOwned, type Outcome, remove, validateUpdate } from "./calls.ts";
+import { create, listOwned, remove, validateUpdate } from "./calls.ts";
+import { type Change, type Wanted } from "./change.ts";
+import { compareWithStored } from "./compare.ts";
 import {
   choicesIn,
   EXTRA_SECRET,
@@ -21,42 +21,10 @@ import {
   type Path,
   type Setting,
   settingsOf,
-  shortenedPathsOf,
   SIGNING_SECRET,
   WEBHOOK_URL,
   withValues,
 } from "./fields.ts";
-
-/** A subscription as it should be. */
-export interface Wanted {
-  /** "tenants/{tenant}", or "" for the token's own. */
-  readonly parent: string;
-  readonly id: string;
-  /** Its settings, with the secrets. What is not set gets its default. */
-  readonly subscription: Subscription;
-  /** The signing secret, which is used only at creation. Default: Weir makes one. */
-  readonly secret?: string;
-  /** Where in the stored events it starts, which also counts only at creation. */
-  readonly startTime?: Timestamp | undefined;
-  /** Settings that must not be printed, apart from those that are secrets anyway. */
-  readonly hidden?: readonly Path[];
-  /** Settings that are empty because their values are not at hand. They keep their stored values. */
-  readonly unavailable?: readonly Path[];
-}
-
-/** One call that changes a subscription. `after` is its result as Weir has validated it, with the defaults. */
-export type Change = { readonly name: string } & (
-  | (Outcome & { readonly action: "create"; readonly wanted: Wanted })
-  | (Outcome & {
-      readonly action: "update";
-      /** Its subscription is ready to send, with the name and the etag. */
-      readonly wanted: Wanted;
-      readonly before: Subscription;
-      /** The unfinished deliveries that are older than a new maximum age. */
-      readonly expired: DropCount;
-    })
-  | { readonly action: "delete"; readonly before: Subscription }
-);
 
 /** Why a subscription cannot be as it is wanted. */
 export interface Problem extends Pick<Wanted, "parent" | "id"> {
@@ -79,6 +47,8 @@ export interface Plan {
   readonly others: number;
   /** The unwanted subscriptions that pruning leaves. */
   readonly spared: readonly Spared[];
+  /** With {@link PlanRequest.comparesOnly}, the settings that may differ although no change has them. */
+  readonly uncompared: readonly { readonly name: string; readonly paths: readonly Path[] }[];
 }
 
 export interface PlanRequest {
@@ -91,13 +61,13 @@ export interface PlanRequest {
   readonly isTenant: boolean;
   /** Send every secret again, including that of an extra signature. */
   readonly updateSecrets?: boolean | undefined;
+  /** Only read, and have Weir validate nothing. The plan can then be shown, but must not be applied. */
+  readonly comparesOnly?: boolean;
 }
 
 type Report = (path: Path, description: string) => void;
 
 const NO_VALUE = "Its value is needed.";
-const NOT_COMPARED =
-  "This could not be compared, because the token gets only the origin of the stored URL. Even a dry run needs the scope subscriptions.write.";
 
 /** Compares the wanted subscriptions with Weir's, and has Weir validate them. It changes nothing. */
 export async function planChanges(client: WeirDeliveryClient, request: PlanRequest): Promise<Plan> {
@@ -107,15 +77,9 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
     stored.set(parent, new Map(owned.map((each) => [each.name.split("/").at(-1)!, each])));
   }
 
-  const uncompared = request.wanted.flatMap(({ parent, id }) => {
-    const before = stored.get(parent)!.get(id);
-    const paths = before === undefined ? [] : shortenedPathsOf(before);
-    return paths.map((path): Problem => ({ parent, id, path, description: NOT_COMPARED }));
-  });
-  if (uncompared.length > 0) return { changes: [], problems: uncompared, others: 0, spared: [] };
-
   const changes: Change[] = [];
   const problems: Problem[] = [];
+  const uncompared: Plan["uncompared"][number][] = [];
   const unchanged = new Set<string>();
   for (const wanted of request.wanted) {
     const { parent, id } = wanted;
@@ -124,9 +88,13 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
     const found: Problem[] = [];
     const report: Report = (path, description) => found.push({ parent, id, path, description });
     const updateSecrets = request.updateSecrets === true;
-    checkValues(wanted, before, updateSecrets, report);
+    if (!request.comparesOnly) checkValues(wanted, before, updateSecrets, report);
     if (before !== undefined) checkFixedSettings(wanted.subscription, before, report);
-    if (found.length === 0) {
+    if (request.comparesOnly && found.length === 0) {
+      const { change, uncompared: paths } = compareWithStored(wanted, before);
+      if (change !== undefined) changes.push(change);
+      if (paths.length > 0) uncompared.push({ name: before!.name, paths });
+    } else if (found.length === 0) {
       const planned = before
         ? planUpdate(client, wanted, before, updateSecrets, unchanged, report)
         : planCreation(client, wanted);
@@ -138,7 +106,13 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
 
   const others = [...stored.values()].flatMap((owned) => [...owned.values()]);
   if (!request.prune)
-    return { changes, problems, others: others.filter((each) => !isAlertReceiver(each)).length, spared: [] };
+    return {
+      changes,
+      problems,
+      others: others.filter((each) => !isAlertReceiver(each)).length,
+      spared: [],
+      uncompared,
+    };
   const spared: Spared[] = [];
   for (const other of others) {
     const reason = reasonToSpare(other, request);
@@ -146,10 +120,12 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
       spared.push({ name: other.name, reason });
       continue;
     }
-    const { subscription } = await remove(client, other, { validateOnly: true });
-    changes.push({ action: "delete", name: other.name, before: subscription! });
+    const before = request.comparesOnly
+      ? other
+      : (await remove(client, other, { validateOnly: true })).subscription!;
+    changes.push({ action: "delete", name: other.name, before });
   }
-  return { changes, problems, others: 0, spared };
+  return { changes, problems, others: 0, spared, uncompared };
 }
 
 function reasonToSpare(subscription: Subscription, { isTenant }: PlanRequest): string | undefined {
@@ -289,7 +265,7 @@ function checkFixedSettings(wanted: Subscription, before: Subscription, report: 
   const reportFixed = (path: Path, stored: string): void =>
     report(
       path,
-      `This cannot be changed, and ${before.name} has ${stored}. Keep that, or give the subscription a new id. --prune then deletes the old one, and cancels its unfinished deliveries.`,
+      `This cannot be changed, and ${before.name} has ${stored}. Keep that, or give the subscription a new id. --prune then deletes the old one, and drops its unfinished or failed deliveries.`,
     );
   const expectation = expectationKindOf(before);
   const kind = wanted.destination.case ?? (wanted.expect ? "expect" : "expect_every");

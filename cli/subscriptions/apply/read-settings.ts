@@ -14,6 +14,7 @@ import { parseDuration } from "../../../lib/frontend/duration.ts";
 import { parseTimestamp, type Timestamp } from "../../command/time.ts";
 import { isObject } from "../../files/exact-json.ts";
 import { variableOrEmpty } from "../option-values.ts";
+import { type Wanted } from "./change.ts";
 import {
   choicesIn,
   formatPath,
@@ -28,7 +29,6 @@ import {
   WEBHOOK_URL,
   writableFields,
 } from "./fields.ts";
-import { type Wanted } from "./plan.ts";
 
 // Reads one subscription of a file. No message quotes a value, because it may be a secret.
 

@@ -3,7 +3,8 @@ import { useState } from "react";
 import { useLocation } from "wouter";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { countUnfinished, describeRetried } from "#frontend/deliveries/backlog.ts";
+import { describeRetried } from "#frontend/deliveries/backlog.ts";
+import { countDroppedByDeletion } from "#frontend/deliveries/drops.ts";
 import { hasDeliveries, isExpectation } from "#frontend/deliveries/expectations.ts";
 import { tenantIdIn } from "#sdk/index.ts";
 import { ActionButton } from "../admin/action-button.tsx";
@@ -25,7 +26,7 @@ import { subscriptionLabel } from "./names.ts";
 import { PauseButton } from "./pause-button.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
 import { RotateDialog } from "./secret.tsx";
-import { formatUnfinished } from "./status.tsx";
+import { formatDropped } from "./status.tsx";
 import { TenantNotice } from "./tenant-notice.tsx";
 import { TestButton } from "./test-button.tsx";
 
@@ -112,12 +113,12 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
   return (
     <ConfirmDialog
       title={`Delete ${subscriptionLabel(name)}`}
-      description="It stops getting events, its unfinished deliveries are cancelled, and any signing keys are lost. This cannot be undone."
+      description="It stops getting events, its unfinished deliveries are cancelled, its failed ones can no longer be retried, and any signing keys are lost. This cannot be undone."
       plan={() => api.subscriptions.deleteSubscription({ name, validateOnly: true })}
       phrase={idOf(name)}
       action="Delete subscription"
       run={({ subscription }) =>
-        withDropLimit(countUnfinished(subscription!), (maxDroppedDeliveries) =>
+        withDropLimit(countDroppedByDeletion(subscription!), (maxDroppedDeliveries) =>
           api.subscriptions.deleteSubscription({ name, maxDroppedDeliveries }),
         )
       }
@@ -136,7 +137,7 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
                 isExpectation(subscription)
                   ? ["Expectation", <ExpectationText subscription={subscription} />]
                   : ["Destination", <code>{destinationOf(subscription).address}</code>],
-                ["Deliveries to cancel", <strong>{formatUnfinished(subscription)}</strong>],
+                ["Unfinished or failed deliveries", <strong>{formatDropped(subscription)}</strong>],
               ]}
             />
           </>

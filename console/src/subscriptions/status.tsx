@@ -1,7 +1,7 @@
 import { type ReactNode } from "react";
 
 import { ConditionSeverity, type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { countUnfinished } from "#frontend/deliveries/backlog.ts";
+import { countDroppedByDeletion } from "#frontend/deliveries/drops.ts";
 import { formatCount } from "../lib/format.ts";
 import { Badge, Notice, type Tone } from "../ui/feedback.tsx";
 import { Time } from "../ui/time.tsx";
@@ -84,8 +84,8 @@ export function formatOverdue({ health }: Subscription): string {
   return `${formatCount(health?.overdue ?? 0)}${health?.overdueCapped ? "+" : ""}`;
 }
 
-/** The backlog and the scheduled deliveries together, likewise. */
-export function formatUnfinished(subscription: Subscription): string {
-  const { count, isCapped } = countUnfinished(subscription);
+/** The number of deliveries that a deletion drops, likewise. */
+export function formatDropped(subscription: Subscription): string {
+  const { count, isCapped } = countDroppedByDeletion(subscription);
   return `${formatCount(count)}${isCapped ? "+" : ""}`;
 }

@@ -104,15 +104,14 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
       {({ subscriptionCount, tokenCount, cancelledDeliveries, cancelledDeliveriesCapped }) => (
         <>
           <Notice tone="warning">
-            Its subscriptions stop getting events, their signing keys are lost, and their unfinished
-            deliveries are cancelled. Its tokens and portal links stop working. Weir does not notify the
-            tenant.
+            Its subscriptions stop getting events, their signing keys are lost, and their unfinished or failed
+            deliveries are dropped. Its tokens and portal links stop working. Weir does not notify the tenant.
           </Notice>
           <Details
             items={[
               ["Subscriptions to delete", formatCount(subscriptionCount)],
               [
-                "Deliveries to cancel",
+                "Unfinished or failed deliveries",
                 `${formatCount(cancelledDeliveries)}${cancelledDeliveriesCapped ? "+" : ""}`,
               ],
               ["Tokens to delete", formatCount(tokenCount)],

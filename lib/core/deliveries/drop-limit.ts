@@ -1,4 +1,7 @@
-// Some calls cancel or expire unfinished deliveries as a side effect. `max_dropped_deliveries` limits how many.
+// Some calls drop deliveries as a side effect. `max_dropped_deliveries` limits how many.
+
+/** Which deliveries a call drops. A deletion also drops the failed ones, because they can no longer be retried. */
+export type DropKind = "unfinished" | "unfinished or failed";
 
 /** The value of `max_dropped_deliveries` that allows any number. */
 export const NO_DROP_LIMIT = -1;

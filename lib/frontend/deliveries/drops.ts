@@ -1,5 +1,12 @@
-import { type DropCount, MAX_COUNTED_DROPS, NO_DROP_LIMIT } from "#core/deliveries/drop-limit.ts";
+import {
+  type DropCount,
+  type DropKind,
+  MAX_COUNTED_DROPS,
+  NO_DROP_LIMIT,
+} from "#core/deliveries/drop-limit.ts";
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { plural } from "../amounts.ts";
+import { countUnfinished } from "./backlog.ts";
 
 export { type DropCount, NO_DROP_LIMIT };
 
@@ -14,9 +21,16 @@ export function dropLimitOf({ count, isCapped }: ShownCount): number {
   return isCapped || count > MAX_COUNTED_DROPS ? NO_DROP_LIMIT : Number(count);
 }
 
+/** What deleting a subscription drops: its unfinished deliveries, and the failed ones, which can then no longer be retried. */
+export function countDroppedByDeletion(subscription: Pick<Subscription, "health">): ShownCount {
+  const unfinished = countUnfinished(subscription);
+  const { failed = 0n, failedCapped = false } = subscription.health ?? {};
+  return { count: unfinished.count + failed, isCapped: unfinished.isCapped || failedCapped };
+}
+
 /** A count in words, such as "3 unfinished deliveries". */
-export function describeDropCount({ count, isCapped }: DropCount): string {
-  return `${isCapped ? "more than " : ""}${plural(count, "unfinished delivery", "unfinished deliveries")}`;
+export function describeDropCount({ count, isCapped }: DropCount, kind: DropKind = "unfinished"): string {
+  return `${isCapped ? "more than " : ""}${plural(count, `${kind} delivery`, `${kind} deliveries`)}`;
 }
 
 /** What to tell a user who is about to lower a subscription's maximum age. */

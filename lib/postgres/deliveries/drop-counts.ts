@@ -4,6 +4,7 @@ import { type Database } from "../db/pool.ts";
 import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
 import { firstUnfinished, ITS_DELIVERIES, oldestUnfinished } from "../subscriptions/backlog.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
+import { IS_PRIVATE, type Restriction, type SubscriptionRef } from "../subscriptions/restriction.ts";
 
 const LIMIT = MAX_COUNTED_DROPS + 1;
 
@@ -13,22 +14,34 @@ async function countRows(db: Database, select: string, values: readonly unknown[
   return { count: Math.min(count, MAX_COUNTED_DROPS), isCapped: count > MAX_COUNTED_DROPS };
 }
 
-const unfinishedWhere = (condition: string): string =>
-  `select from delivery.subscription, lateral ${firstUnfinished(LIMIT)} where subscription.deleted_at is null and ${condition}`;
-
-/** Counts a subscription's unfinished deliveries. */
-export function countUnfinishedOfSubscription(db: Database, id: string): Promise<DropCount> {
-  return countRows(db, unfinishedWhere("subscription.id = $1"), [id]);
+/** SQL: the unfinished and failed deliveries of the subscriptions that meet a condition. */
+function unfinishedOrFailed(condition: string, { tenant }: Restriction): string {
+  const isShown = tenant === undefined ? "true" : `not ${IS_PRIVATE}`;
+  return `
+    select from delivery.subscription, lateral (
+      select from ${firstUnfinished(LIMIT)}
+      union all
+      (select from ${ITS_DELIVERIES} and delivery.state = 'FAILED' and ${isShown} order by delivery.finished_at limit ${LIMIT})
+    ) as owed
+    where subscription.deleted_at is null and ${condition}`;
 }
 
-/** Counts the unfinished deliveries of all of a tenant's subscriptions. */
-export function countUnfinishedOfTenant(db: Database, tenant: string): Promise<DropCount> {
-  return countRows(db, unfinishedWhere("subscription.tenant = $1"), [tenant]);
+/** Counts what deleting a subscription drops: its unfinished deliveries, and the failed ones that the caller can see. */
+export function countDroppedWithSubscription(
+  db: Database,
+  { id, restriction }: SubscriptionRef,
+): Promise<DropCount> {
+  return countRows(db, unfinishedOrFailed("subscription.id = $1", restriction), [id]);
+}
+
+/** Counts the unfinished and failed deliveries of all of a tenant's subscriptions. */
+export function countDroppedWithTenant(db: Database, tenant: string): Promise<DropCount> {
+  return countRows(db, unfinishedOrFailed("subscription.tenant = $1", { tenant: undefined }), [tenant]);
 }
 
 const OF_TYPE = `select from delivery.delivery where finished_at is null and event_type = $1 order by event_type, subscription`;
 
-/** Counts the tenants' unfinished deliveries of a type. */
+/** Counts the tenants' unfinished deliveries of a type. Failed ones can be retried once it is public again. */
 export function countUnfinishedOfType(db: Database, type: string): Promise<DropCount> {
   return countRows(db, OF_TYPE, [type]);
 }

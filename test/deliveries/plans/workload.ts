@@ -2,11 +2,19 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { expect, vi } from "vitest";
 
-import { DeliveryGrouping, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { MAX_COUNTED_DROPS } from "#core/deliveries/drop-limit.ts";
+import { DeliveryGrouping, DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { countUnsuccessfulOlderThan, countWaitingLongerThan } from "#postgres/deliveries/drop-counts.ts";
 import { moveStarts } from "#postgres/deliveries/starts.ts";
 import { readOverview } from "#postgres/deliveries/statistics.ts";
+import {
+  findEarliestUnfinished,
+  findStillUnfinished,
+  findUnfinishedDeliveries,
+} from "#postgres/erasures/unfinished.ts";
 
+import { toMicros } from "../../../server/rpc/mappers.ts";
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
 import { type DeliveryFixture, millis, type TestSubscription } from "../../support/deliveries/fixture.ts";
 import { startReceiver } from "../../support/deliveries/receiver.ts";
@@ -67,6 +75,7 @@ export async function runWorkload(fixture: DeliveryFixture, db: Database, count:
   await deliveries.retrySelectedDeliveries(selected);
   await deliveries.retryWaitingDeliveries({ subscription });
   await consume(fixture, subscription, count - KEYS, "rejectDeliveries");
+  await countDrops(fixture, db, subscription);
   const [group] = (await deliveries.summarizeDeliveries({ subscription })).groups;
   await deliveries.summarizeDeliveries({ ...selected, by: DeliveryGrouping.VERSION });
   await deliveries.listDeliveries({ parent: subscription, selection: { error: group!.key } });
@@ -80,7 +89,7 @@ export async function runWorkload(fixture: DeliveryFixture, db: Database, count:
   const [newest] = (await deliveries.listDeliveries({ parent: subscription })).deliveries;
   await deliveries.cancelDelivery({ name: newest!.name });
   await deliveries.retryDelivery({ name: newest!.name });
-  await subscriptions.deleteSubscription({ name: subscription });
+  await subscriptions.deleteSubscription({ name: subscription, maxDroppedDeliveries: MAX_COUNTED_DROPS });
   await handOverAndAbandon(fixture);
   await takeTurns(fixture, count / 2);
 }
@@ -119,6 +128,36 @@ async function takeTurns(fixture: DeliveryFixture, count: number): Promise<void>
     await deliveries.releaseDeliveries({ subscription, ackIds, backoff: millis(1) });
     await consume(fixture, subscription, count, "ackDeliveries");
   }
+}
+
+/** Makes the counts that come before an erasure, and before the other changes that drop deliveries. */
+async function countDrops({ clients }: DeliveryFixture, db: Database, subscription: string): Promise<void> {
+  const { subscriptions, deliveries, eventTypes, tenants } = clients;
+  await subscriptions.validateSubscriptionUpdate({
+    subscription: { name: subscription, retry: { maxAge: millis(600_000) } },
+    updateMask: { paths: ["retry.max_age"] },
+  });
+  await eventTypes.updateEventType({ eventType: { name: "eventTypes/shared", public: true } });
+  await eventTypes.deleteEventType({ name: "eventTypes/shared" });
+  await subscriptions.createSubscription({
+    parent: "tenants/gone",
+    subscriptionId: "queue",
+    subscription: { destination: { case: "pull", value: {} } },
+  });
+  await tenants.deleteTenant({ name: "tenants/gone", dryRun: false });
+  await countWaitingLongerThan(db, 600_000);
+  await countUnsuccessfulOlderThan(db, 600_000);
+
+  const listed = await deliveries.listDeliveries({ parent: subscription, state: DeliveryState.FAILED });
+  const items = listed.deliveries.map(({ event, eventTime }) => ({
+    name: event,
+    time: toMicros(eventTime!)!,
+    isTimeless: false,
+  }));
+  const found = await findUnfinishedDeliveries(db, items);
+  expect(found.total).toBeGreaterThanOrEqual(items.length);
+  await findStillUnfinished(db, found);
+  await findEarliestUnfinished(db, AbortSignal.timeout(25_000));
 }
 
 /** Publishes until an event finds the wait open and its queue free. */

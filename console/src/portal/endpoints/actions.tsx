@@ -3,14 +3,14 @@ import { useState } from "react";
 import { Link, useLocation } from "wouter";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { countUnfinished } from "#frontend/deliveries/backlog.ts";
+import { countDroppedByDeletion } from "#frontend/deliveries/drops.ts";
 import { api } from "../../admin/clients.ts";
 import { useDropLimit } from "../../admin/use-drop-limit.ts";
 import { href } from "../../lib/url-state.ts";
 import { PauseButton } from "../../subscriptions/pause-button.tsx";
 import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
 import { RotateDialog } from "../../subscriptions/secret.tsx";
-import { formatUnfinished } from "../../subscriptions/status.tsx";
+import { formatDropped } from "../../subscriptions/status.tsx";
 import { Button } from "../../ui/button.tsx";
 import { ConfirmDialog } from "../../ui/forms/confirm-dialog.tsx";
 import { Details } from "../../ui/details.tsx";
@@ -58,12 +58,12 @@ export function EndpointActions({ endpoint }: { readonly endpoint: Subscription 
       {dialog === "delete" && (
         <ConfirmDialog
           title={`Delete ${endpointLabel(endpoint)}`}
-          description={`It stops receiving events${hasSigningKey ? ", and its signing secret is lost" : ""}. This cannot be undone.`}
+          description={`It stops receiving events${hasSigningKey ? ", and its signing secret is lost" : ""}. Its unfinished or failed deliveries are dropped. This cannot be undone.`}
           plan={() => api.subscriptions.deleteSubscription({ name, validateOnly: true })}
           phrase="delete"
           action="Delete endpoint"
           run={({ subscription }) =>
-            withDropLimit(countUnfinished(subscription!), (maxDroppedDeliveries) =>
+            withDropLimit(countDroppedByDeletion(subscription!), (maxDroppedDeliveries) =>
               api.subscriptions.deleteSubscription({ name, maxDroppedDeliveries }),
             )
           }
@@ -77,7 +77,7 @@ export function EndpointActions({ endpoint }: { readonly endpoint: Subscription 
             <Details
               items={[
                 ["URL", <code>{addressOf(subscription)}</code>],
-                ["Deliveries to cancel", formatUnfinished(subscription)],
+                ["Unfinished or failed deliveries", formatDropped(subscription)],
               ]}
             />
           )}

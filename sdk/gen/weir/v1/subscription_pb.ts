@@ -1676,7 +1676,7 @@ export type DeleteSubscriptionRequest = Message<"weir.v1.DeleteSubscriptionReque
   name: string;
 
   /**
-   * Delete nothing and only report what would be cancelled. Default false.
+   * Delete nothing and only report what would be dropped. Default false.
    *
    * @generated from field: bool validate_only = 2;
    */
@@ -1690,8 +1690,8 @@ export type DeleteSubscriptionRequest = Message<"weir.v1.DeleteSubscriptionReque
   etag: string;
 
   /**
-   * The call fails with FAILED_PRECONDITION (TOO_MANY_DROPPED_DELIVERIES), and changes nothing, if it would cancel more
-   * deliveries than this.
+   * The call fails with FAILED_PRECONDITION (TOO_MANY_DROPPED_DELIVERIES), and changes nothing, if it would drop more
+   * unfinished or failed deliveries than this.
    * From 0 to 10,000, or -1 for no limit. Default: no limit. It is not checked with validate_only.
    *
    * @generated from field: optional int32 max_dropped_deliveries = 4;
@@ -1713,7 +1713,8 @@ export const DeleteSubscriptionRequestSchema: GenMessage<DeleteSubscriptionReque
  */
 export type DeleteSubscriptionResponse = Message<"weir.v1.DeleteSubscriptionResponse"> & {
   /**
-   * The subscription as it was. Its health.backlog is the number of deliveries that are cancelled.
+   * The subscription as it was. Its health.backlog, health.scheduled and health.failed add up to the number of
+   * deliveries that are dropped.
    *
    * @generated from field: weir.v1.Subscription subscription = 1;
    */
@@ -2422,8 +2423,8 @@ export const SubscriptionService: GenService<{
     output: typeof ValidateSubscriptionUpdateResponseSchema;
   },
   /**
-   * Deletes a subscription and cancels its unfinished deliveries, which stay visible in each event's journey. A new
-   * subscription with the same id inherits nothing.
+   * Deletes a subscription and cancels its unfinished deliveries, which stay visible in each event's journey. Its
+   * failed deliveries can no longer be retried. A new subscription with the same id inherits nothing.
    *
    * Errors: ABORTED (ETAG_MISMATCH) if etag is set and out of date.
    *

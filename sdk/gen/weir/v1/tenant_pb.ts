@@ -774,8 +774,8 @@ export type DeleteTenantRequest = Message<"weir.v1.DeleteTenantRequest"> & {
   dryRun?: boolean | undefined;
 
   /**
-   * The call fails with FAILED_PRECONDITION (TOO_MANY_DROPPED_DELIVERIES), and changes nothing, if it would cancel more
-   * deliveries than this.
+   * The call fails with FAILED_PRECONDITION (TOO_MANY_DROPPED_DELIVERIES), and changes nothing, if it would drop more
+   * unfinished or failed deliveries than this.
    * From 0 to 10,000, or -1 for no limit. Default: no limit. It is not checked in a dry run.
    *
    * @generated from field: optional int32 max_dropped_deliveries = 3;
@@ -818,7 +818,7 @@ export type DeleteTenantResponse = Message<"weir.v1.DeleteTenantResponse"> & {
   dryRun: boolean;
 
   /**
-   * The unfinished deliveries that were cancelled, or would be. Counting stops at 10,000.
+   * The unfinished or failed deliveries that were dropped, or would be. Counting stops at 10,000.
    *
    * @generated from field: int32 cancelled_deliveries = 4;
    */
@@ -972,7 +972,7 @@ export const TenantService: GenService<{
     output: typeof UpdateTenantResponseSchema;
   },
   /**
-   * Deletes a tenant's tokens, subscriptions, display name and limits, and cancels its unfinished deliveries. Its
+   * Deletes a tenant's tokens, subscriptions, display name and limits, and drops its unfinished or failed deliveries. Its
    * deliveries, attempts and recoveries are hidden from new tokens for the same tenant id at once, and removed in the
    * background. Its events stay. If the call fails, repeat it to delete the rest.
    *

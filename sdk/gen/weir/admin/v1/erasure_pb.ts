@@ -760,7 +760,7 @@ export const ErasureState = {
   COMPLETED: 2,
 
   /**
-   * Stopped by CancelErasure, or refused because of expected_count or unfinished deliveries.
+   * Stopped by CancelErasure, or refused because of expected_count, or of unfinished or failed deliveries.
    *
    * @generated from enum value: ERASURE_STATE_CANCELLED = 3;
    */
@@ -853,7 +853,7 @@ export const ErasureService: GenService<{
   },
   /**
    * Starts an erasure of items that ListErasedItems returned, such as after a restore. Events that are not stored now are
-   * erased if they arrive later. It always cancels the events' unfinished deliveries. It is safe to repeat.
+   * erased if they arrive later. It always cancels the events' unfinished or failed deliveries. It is safe to repeat.
    *
    * @generated from rpc weir.admin.v1.ErasureService.ApplyErasedItems
    */
