@@ -70,6 +70,20 @@ test.each([
   [["3", '"1"', "2", "-0"], { p0: "0", p50: "1", p100: "3" }, 0, 0],
   [["0.30000000000000004", "1e300", '"1e-7"'], { p0: "0.0000001", p50: "0.30000000000000004" }, 0, 0],
   [["9007199254740993", "1"], { p0: "1", p100: "9007199254740992" }, Number.EPSILON, 0],
+  // The nearest doubles end in 992 and 996, and so lie outside the range.
+  [
+    ["9007199254740993", "9007199254740995"],
+    { p0: "9007199254740993", p100: "9007199254740995" },
+    Number.EPSILON,
+    0,
+  ],
+  [
+    ["9007199254740995", "9007199254740996", "9007199254740995"],
+    { p100: "9007199254740996" },
+    Number.EPSILON,
+    0,
+  ],
+  [["9007199254740995", "1e17"], { p100: "100000000000000000" }, Number.EPSILON, 0],
   [["1e400", "1e-400", "null", '"x"', "5"], { p0: "5", p100: "5" }, 0, 4],
 ])("%j have the percentiles %j, with an error of %d", (values, percentiles, error, notNumbers) => {
   const aggregation = start({ percentileOf: "data.v", percentiles: [100, 0, 50] });
@@ -78,6 +92,27 @@ test.each([
     totals: { percentiles, notNumbers },
     percentileError: error,
   });
+});
+
+test("orders keys that are numbers by value and before other text, and null last", () => {
+  const numbers = ["-1e400", "-10", "-9.5", "1", '"1.0"', "9", '"10"', '"2e1"', "853"];
+  const sameDouble = ["9999999999999999999", "10000000000000000000", "1e399", "1e400"];
+  const ascending = [...numbers, ...sameDouble, '""', '"007"', '"1a"', "true", "{}"];
+  const events = withValues(["null", ...ascending].toSorted());
+  const keyOf = (value: string) => addUp({ groupBy: ["data.v"] }, withValues([value])).groups[0]!.key[0];
+  const keysBy = (orderBy: string) =>
+    addUp({ groupBy: ["data.v"], orderBy }, events).groups.map(({ key }) => key[0]);
+  // Each group has one event, so the keys also decide the orders by count.
+  for (const orderBy of ["key", "count desc", ""])
+    expect(keysBy(orderBy)).toEqual([...ascending.map(keyOf), null]);
+  expect(keysBy("key desc")).toEqual([...ascending.toReversed().map(keyOf), null]);
+});
+
+test("orders severities by level", () => {
+  const levels = ["FATAL", "ERROR", "WARN", "INFO", "DEBUG", "TRACE"];
+  const events = levels.toSorted().map((level) => ({ extensions: { severitytext: level } }));
+  const { groups } = addUp({ groupBy: ["severity"], orderBy: "key desc" }, [{}, ...events]);
+  expect(groups.map(({ key }) => key[0])).toEqual([...levels, null]);
 });
 
 test("counts different values as text, and null, objects and arrays as missing", () => {

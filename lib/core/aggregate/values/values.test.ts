@@ -79,6 +79,12 @@ test.each([
     const found = [...result.groups, result.totals].flatMap(numbersIn);
     const errors = found.map((number, at) => Math.abs(number / expected[at]! - 1));
     expect(Math.max(...errors)).toSatisfy((largest: number) => largest > 0 && largest <= error);
+    // The first and the last of the ranks are the smallest and the largest number.
+    const outside = found.filter((number, at) => {
+      const first = at - (at % RANKS.length);
+      return number < expected[first]! || number > expected[first + RANKS.length - 1]!;
+    });
+    expect(outside).toEqual([]);
   },
 );
 

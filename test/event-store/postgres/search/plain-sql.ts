@@ -36,6 +36,7 @@ const STRIDES: Readonly<Record<string, string>> = {
   hour: "1 hour",
 };
 const DATES: Readonly<Record<string, string>> = { day: "YYYY-MM-DD", week: "YYYY-MM-DD", month: "YYYY-MM" };
+const JSON_NUMBER = "^-?(0|[1-9][0-9]*)([.][0-9]+)?([eE][+-]?[0-9]+)?$";
 const OFFSET = `case when shift = '0' then 'Z' when shift > '0' then to_char(shift, '+HH24:MI') else to_char(-shift, '-HH24:MI') end`;
 
 function jsonOf(field: string): string {
@@ -57,13 +58,13 @@ function keyOf(name: string): string {
 
 function orderOf({ groupBy, orderBy }: SqlRequest): string {
   const [name = "", direction = "asc"] = orderBy.split(" ");
-  const keys = groupBy.map((each, at) =>
-    each in DATES || each in STRIDES ? "min(occurred_at)" : `key${at} collate "C"`,
-  );
-  // A period's time must be the same for all of its groups.
-  const byKey = keys.map((each, at) =>
-    each.startsWith("min") ? `min(${each}) over (partition by key${at})` : each,
-  );
+  const byKey = groupBy.flatMap((each, at) => {
+    const key = `key${at}`;
+    // A period's time must be the same for all of its groups.
+    if (each in DATES || each in STRIDES) return [`min(min(occurred_at)) over (partition by ${key})`];
+    const isText = `${key} !~ '${JSON_NUMBER}'`;
+    return [isText, `case when not (${isText}) then ${key}::numeric end`, `${key} collate "C"`];
+  });
   if (name === "key") return byKey.map((each) => `${each} ${direction} nulls last`).join(", ");
   const special: Readonly<Record<string, string>> = {
     count: "count(*)",
