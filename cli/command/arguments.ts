@@ -1,4 +1,4 @@
-import { Argument, InvalidArgumentError } from "commander";
+import { Argument, InvalidArgumentError, type Option } from "commander";
 
 import { DURATION_ADVICE, parseDuration } from "../../lib/frontend/duration.ts";
 import { parseTimestamp, type Timestamp } from "./time.ts";
@@ -42,9 +42,28 @@ export function duration(text: string): number {
   throw new InvalidArgumentError(DURATION_ADVICE);
 }
 
+const COLLECTING_PARSERS = new WeakSet<object>();
+
+/** Returns the parser of an option that can be repeated. It collects the items that `parse` finds in each value. */
+export function repeatedList<Item>(
+  parse: (text: string) => readonly Item[],
+): (text: string, previous?: readonly Item[]) => readonly Item[] {
+  const collect = (text: string, previous: readonly Item[] = []): readonly Item[] => [
+    ...previous,
+    ...parse(text),
+  ];
+  COLLECTING_PARSERS.add(collect);
+  return collect;
+}
+
 /** Collects the values of an option that can be repeated. */
-export function repeated(text: string, previous: readonly string[] = []): readonly string[] {
-  return [...previous, text];
+export const repeated: (text: string, previous?: readonly string[]) => readonly string[] = repeatedList(
+  (text) => [text],
+);
+
+/** Whether an option keeps all its values if it is given several times. */
+export function collectsValues({ variadic, parseArg }: Option): boolean {
+  return variadic || (parseArg !== undefined && COLLECTING_PARSERS.has(parseArg));
 }
 
 /** Parses an RFC 3339 time, or a relative one such as "now-1h". */

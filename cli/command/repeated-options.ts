@@ -1,6 +1,6 @@
 import { type Command, type Option } from "commander";
 
-import { repeated } from "./arguments.ts";
+import { collectsValues } from "./arguments.ts";
 import { UsageError } from "./usage-error.ts";
 
 const names = (list: string): readonly string[] => list.trim().split(/\s+/);
@@ -14,7 +14,7 @@ const REPEATABLE = names(`
   description display-name duration encoding event-type expected-count extra-secret-env extra-signature format
   forward-to host kept-headers last lease limit max-age max-in-flight max-per-second note oauth-audience
   oauth-client-id oauth-client-secret-env oauth-resource oauth-scope oauth-token-url out overlap port provider rate
-  refused retry-delays secret secret-env set-limit signature signature-encoding signature-hash
+  refused retry-delays secret secret-env signature signature-encoding signature-hash
   signature-header signature-value signed-text sqs sqs-access-key-id sqs-region sqs-secret-env sub svix-url
   template template-file time-zone timeout timestamp-header title token ttl url user-agent wait webhook
   webhook-env
@@ -34,9 +34,14 @@ const REPEATABLE_IN: Readonly<Record<string, readonly string[]>> = {
   "weir get": ["time"],
 };
 
+const COMMAS = ", and separate its values with commas";
 const ADVICE: Readonly<Record<string, string>> = {
   filter: ", and join the conditions with AND or OR: --filter '(A) AND (B)'",
   containing: ", and start one erasure for each text",
+  "kept-query-parameters": COMMAS,
+  "retry-statuses": COMMAS,
+  scope: COMMAS,
+  types: COMMAS,
 };
 
 /**
@@ -45,8 +50,7 @@ const ADVICE: Readonly<Record<string, string>> = {
  */
 export function rejectSecondValue(command: Command, path: string, option: Option): void {
   const name = option.name();
-  const collects = option.variadic || option.parseArg === repeated;
-  if (collects || REPEATABLE.includes(name) || REPEATABLE_IN[path]?.includes(name)) return;
+  if (collectsValues(option) || REPEATABLE.includes(name) || REPEATABLE_IN[path]?.includes(name)) return;
   const advice = ADVICE[name] ?? ", because only its last value would be used";
   const values = new Set<unknown>();
   command.on(`option:${name}`, (value: unknown) => {

@@ -1,4 +1,4 @@
-import { isFormula } from "../../lib/frontend/csv.ts";
+import { escapeFormula } from "../../lib/frontend/csv.ts";
 import { attributeOf, dataOf, type Event } from "../../sdk/index.ts";
 import { escapeControls } from "../output/control-characters.ts";
 import { toJsonLine } from "../output/event-json.ts";
@@ -67,6 +67,6 @@ export function toCsvRow({ cloudEvent, timeText }: Event): string {
 
 /** Formats a cell of CSV. A leading apostrophe keeps a spreadsheet from running the cell as a formula. */
 export function toCell(value: string): string {
-  const text = isFormula(value) ? `'${value}` : value;
-  return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+  const text = escapeFormula(value);
+  return /[",;\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/u.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }

@@ -15,7 +15,7 @@ import { formatCount } from "../output/progress.ts";
 import { toTable } from "../output/table.ts";
 import { toCell } from "./export-formats.ts";
 
-type Format = (stats: Stats, query: StatsQuery) => string;
+type Format = (stats: Stats, query: StatsQuery, isTerminal: boolean) => string;
 
 /** The ways to print the result of `weir stats`. */
 export const STATS_FORMATS: Readonly<Record<"table" | "json" | "csv", Format>> = {
@@ -67,8 +67,16 @@ function toText(stats: Stats, query: StatsQuery): string {
 /** Quotes a value that could be mistaken for another. */
 function shownValue(value: string | null): string {
   if (value === null) return NO_VALUE;
-  const isUnclear = value === NO_VALUE || /^$|^[\s"]|\s$|\p{Cc}/u.test(value);
-  return shortened(isUnclear ? JSON.stringify(value) : value);
+  const isUnclear = value === NO_VALUE || /^$|^[\s"]|\s$|\p{Cc}|\p{Bidi_Control}/u.test(value);
+  return shortened(isUnclear ? quoted(value) : value);
+}
+
+/** Escapes the characters that {@link shortened} would replace, so that different values look different. */
+function quoted(value: string): string {
+  return JSON.stringify(value).replaceAll(
+    /[\p{Cc}\p{Bidi_Control}]/gu,
+    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
 }
 
 function shortened(value: string): string {
@@ -92,11 +100,12 @@ function wholeFilterOf(group: StatsGroup, { filter = "" }: StatsQuery): string |
   return filterErrors(joined).length === 0 ? joined : undefined;
 }
 
-function toCsv(stats: Stats, query: StatsQuery): string {
+function toCsv(stats: Stats, query: StatsQuery, isTerminal: boolean): string {
   const { by = [], latest } = query;
   const values = valueNamesOf(query);
   // CSV cannot escape control characters, and a terminal would act on them.
-  const cellOf = (text: string | null): string => toCell(withoutControls(text ?? ""));
+  const cellOf = (text: string | null): string =>
+    toCell(isTerminal ? withoutControls(text ?? "") : (text ?? ""));
   const numberColumns = values.length === 0 ? [] : [...values, "missing", "not_numbers"];
   const zone = stats.timeZone === undefined ? [] : [cellOf(stats.timeZone)];
   const header = [
@@ -118,12 +127,7 @@ function toCsv(stats: Stats, query: StatsQuery): string {
     group.erased,
     stats.complete,
     ...zone,
-    // A line break between the tokens of JSON means no more than a space.
-    ...(latest
-      ? [group.latest?.name ?? "", ...timeAndDataOf(group.latest)].map((text) =>
-          cellOf(text.replaceAll(/[\t\r\n]/g, " ")),
-        )
-      : []),
+    ...(latest ? [group.latest?.name ?? "", ...timeAndDataOf(group.latest)].map(cellOf) : []),
   ];
   // The byte order mark makes Excel read the file as UTF-8.
   return `\ufeff${[header, ...stats.groups.map(rowOf)].map((cells) => `${cells.join(",")}\r\n`).join("")}`;

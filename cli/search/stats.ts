@@ -17,7 +17,7 @@ import {
   type StatsQuery,
 } from "../../sdk/index.ts";
 import { localTimeZone } from "../../sdk/stats/time-zone.ts";
-import { filterArgument, integer, repeated } from "../command/arguments.ts";
+import { filterArgument, integer, repeated, repeatedList } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { parseTimeZone } from "../command/time-zone.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
@@ -30,9 +30,12 @@ import { openOutput } from "../output/output.ts";
 import { plural, showProgress } from "../output/progress.ts";
 import { STATS_FORMATS } from "./stats-formats.ts";
 
-interface Options extends ConnectionOptions, Omit<StatsQuery, "filter" | "timeZone" | "onProgress"> {
-  readonly since?: Timestamp;
-  readonly until?: Timestamp;
+/** A date is text, because its start depends on `--time-zone`, which may come later. */
+type TimeOrDate = Timestamp | string;
+
+interface Options extends ConnectionOptions, Omit<StatsQuery, "filter" | "onProgress"> {
+  readonly since?: TimeOrDate;
+  readonly until?: TimeOrDate;
   readonly format?: keyof typeof STATS_FORMATS;
   readonly json?: true;
 }
@@ -48,21 +51,30 @@ export function define(command: WeirCommand): void {
     .addArgument(filterArgument("type = com.acme.refund.issued"))
     .option(
       "--since <time>",
-      "only events from this time on, such as now-7d, or 2026-11-01 in the local time zone",
+      "only events from this time on, such as now-7d, or from the start of a date, such as 2026-11-01",
       timeOrDate,
     )
     .option("--until <time>", "only events before this time, or before this date begins", timeOrDate)
+    .option(
+      "--time-zone <zone>",
+      "the time zone of periods and dates, such as UTC or Europe/Berlin (default: the local time zone)",
+      parseTimeZone,
+    )
     .option("--sum <field>", "the field to sum, such as data.amount")
     .option("--avg <field>", "the field to average")
     .option("--min <field>", "the field whose smallest number to find")
     .option("--max <field>", "the field whose largest number to find")
     .option("--percentile-of <field>", "the field whose percentiles to find")
-    .option("--percentiles <ranks>", "up to ten ranks from 0 to 100 (default: 50,95,99)", addRanks)
+    .option(
+      "--percentiles <ranks>",
+      "up to ten ranks from 0 to 100; comma-separated or repeated (default: 50,95,99)",
+      repeatedList(ranksIn),
+    )
     .option("--distinct <field>", "the field whose different values to count, such as subject")
     .option("--latest", "add each group's newest matching event, with its data")
     .option(
       "--by <field>",
-      "group by a field, such as data.currency, or by minute, 5m, 10m, 15m, 30m, hour, day, week or month in the local time zone; repeat for up to three",
+      "group by a field, such as data.currency, or by minute, 5m, 10m, 15m, 30m, hour, day, week or month; repeat for up to three",
       repeated,
     )
     .option(
@@ -90,35 +102,46 @@ export function define(command: WeirCommand): void {
     .handler(printStats);
 }
 
-/** Parses a time, or a date, which stands for the start of that day in the time zone of `--by day`. */
-function timeOrDate(text: string): Timestamp {
-  if (!/^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])$/.test(text)) {
-    const time = parseTimestamp(text);
-    if (time !== undefined) return time;
-    throw new InvalidArgumentError(
-      "Use a date such as 2026-11-01, an RFC 3339 time such as 2026-11-01T09:30:00Z, or a relative time such as now-7d.",
-    );
-  }
-  const zone = parseTimeZone(localTimeZone().id);
-  const [year, month, day] = text.split("-").map(Number);
-  const start = Temporal.PlainDate.from({ year: year!, month: month!, day: day! }).toZonedDateTime(zone);
-  // Temporal chooses a nearby date for one that the month lacks, or that the time zone has skipped.
-  if (start.toPlainDate().toString() === text) return timestampFromMs(start.epochMilliseconds);
-  throw new InvalidArgumentError("That date does not exist.");
+function timeOrDate(text: string): TimeOrDate {
+  if (/^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])$/.test(text)) return text;
+  const time = parseTimestamp(text);
+  if (time !== undefined) return time;
+  throw new InvalidArgumentError(
+    "Use a date such as 2026-11-01, an RFC 3339 time such as 2026-11-01T09:30:00Z, or a relative time such as now-7d.",
+  );
 }
 
-function addRanks(text: string, earlier: readonly number[] = []): number[] {
+/** A date stands for the start of that day, in the time zone of `--by day`. */
+function startOf(given: TimeOrDate | undefined, timeZone: string | undefined): Timestamp | undefined {
+  if (typeof given !== "string") return given;
+  const [year, month, day] = given.split("-").map(Number);
+  const date = Temporal.PlainDate.from({ year: year!, month: month!, day: day! });
+  const start = date.toZonedDateTime(timeZone ?? checkedLocalTimeZone());
+  // Temporal chooses a nearby date for one that the month lacks, or that the time zone has skipped.
+  if (start.toPlainDate().toString() === given) return timestampFromMs(start.epochMilliseconds);
+  throw new UsageError(`The date ${given} does not exist.`);
+}
+
+function checkedLocalTimeZone(): string {
+  try {
+    return parseTimeZone(localTimeZone().id);
+  } catch (error) {
+    throw error instanceof InvalidArgumentError ? new UsageError(error.message) : error;
+  }
+}
+
+function ranksIn(text: string): number[] {
   const ranks = parseRanks(text);
-  if (ranks === undefined) throw new InvalidArgumentError("Use numbers from 0 to 100, such as 50,95,99.9.");
-  return [...earlier, ...ranks];
+  if (ranks !== undefined) return ranks;
+  throw new InvalidArgumentError("Use numbers from 0 to 100, such as 50,95,99.9.");
 }
 
 async function printStats(options: Options, filter = ""): Promise<number> {
-  const { by = [], format = options.json ? "json" : "table" } = options;
+  const { by = [], timeZone, format = options.json ? "json" : "table" } = options;
   if (options.json && format !== "json") throw new UsageError(`Use either --json or --format ${format}.`);
   const { sum, avg, min, max, percentileOf, percentiles, distinct, latest, limit, orderBy } = options;
   const values = { sum, avg, min, max, percentileOf, percentiles, distinct, latest };
-  const query = { filter: withRange(filter, options), ...values, by, limit, orderBy };
+  const query = { filter: withRange(filter, options), ...values, by, limit, orderBy, timeZone };
   const { client } = connect(options, createWeirClient);
   using stop = stopOnSignals();
   let reached: StatsProgress | undefined;
@@ -139,7 +162,7 @@ async function printStats(options: Options, filter = ""): Promise<number> {
     return 3;
   }
   const output = openOutput(stop.signal);
-  await output.write(STATS_FORMATS[format](stats, query));
+  await output.write(STATS_FORMATS[format](stats, query, output.isTerminal));
   // The table has these itself.
   const gaps = format === "table" ? [] : describeGaps(stats, query);
   const warnings = [...gaps, ...describeAbsentFields(stats, by)];
@@ -150,7 +173,9 @@ async function printStats(options: Options, filter = ""): Promise<number> {
   return output.end(stop.signal.aborted ? 3 : stats.complete ? 0 : 4);
 }
 
-function withRange(filter: string, { since, until }: Options): string {
+function withRange(filter: string, options: Options): string {
+  const since = startOf(options.since, options.timeZone);
+  const until = startOf(options.until, options.timeZone);
   if (since === undefined && until === undefined) return filter;
   if (since && until && (since.seconds - until.seconds || since.nanos - until.nanos) >= 0)
     throw new UsageError("--since must be before --until.");

@@ -3,7 +3,7 @@ import { InvalidArgumentError } from "commander";
 
 import { describeDropCount, dropLimitOf } from "../../lib/frontend/deliveries/drops.ts";
 import { createWeirTenantClient, toApiJson, type WeirTenantClient } from "../../sdk/tenants.ts";
-import { duration, integer } from "../command/arguments.ts";
+import { duration, integer, repeatedList } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { time } from "../command/layout.ts";
 import {
@@ -78,7 +78,7 @@ export function define(command: WeirCommand): void {
       .option(
         "--set-limit <name=value>",
         `a number or "default" for one of ${LIMIT_NAMES}; can be repeated`,
-        limitChanges,
+        repeatedList((text) => [parseLimitChange(text)]),
       ),
     WRITE_SCOPE,
     update,
@@ -215,9 +215,9 @@ async function deleteTenant(context: Context<PlanOptions>, id: string): Promise<
   });
 }
 
-function limitChanges(text: string, previous: readonly LimitChange[] = []): readonly LimitChange[] {
+function parseLimitChange(text: string): LimitChange {
   const [, name = "", value = ""] = /^(\w+)=(\w+)$/.exec(text) ?? [];
   if (!LIMITS.has(name))
     throw new InvalidArgumentError(`Use NAME=NUMBER or NAME=default. The names are ${LIMIT_NAMES}.`);
-  return [...previous, [name, value === "default" ? undefined : integer(0, 10_000)(value)]];
+  return [name, value === "default" ? undefined : integer(0, 10_000)(value)];
 }

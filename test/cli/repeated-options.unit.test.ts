@@ -45,6 +45,17 @@ test.each([
   expect(() => parse(command, `${name}=${first} ${name} ${second}`)).toThrow(`Give ${name} once`);
 });
 
+test.each([
+  ["token", "--scope", "events.read", "events.write"],
+  ["subscriptions create", "--retry-statuses", "404", "409"],
+  ["sources create", "--kept-query-parameters", "a", "b"],
+])("%s says how to give %s several values", async (path, name, first, second) => {
+  const command = await find(path);
+  expect(() => parse(command, `${name} ${first} ${name} ${second}`)).toThrow(
+    "separate its values with commas",
+  );
+});
+
 test("a new option takes one value by default, and the error quotes neither", () => {
   const command = new WeirCommand("new").option("-c, --customer <name>", "", "default");
   expect(() => parse(command, "-c lou --customer kim")).toThrow(/^Give --customer once(?!.*(lou|kim))/);
@@ -58,6 +69,7 @@ test.each([
   ["outbox snapshot", "--after 1 --after 2", { after: "2" }],
   ["erasures apply", "--reason a --reason b", { reason: "b" }],
   ["deliveries cancel", "--filter a --filter=a", { filter: "a" }],
+  ["stats", "--percentiles 50 --percentiles 90,99", { percentiles: [50, 90, 99] }],
   ["tenants update", "--set-limit subscriptions=1 --set-limit subscriptions=2", { setLimit: { length: 2 } }],
 ])("%s accepts %s", async (path, args, options) => {
   expect(parse(await find(path), args)).toMatchObject(options);

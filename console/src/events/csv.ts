@@ -1,10 +1,7 @@
-import { isFormula } from "#frontend/csv.ts";
+import { escapeFormula } from "#frontend/csv.ts";
 
 /** Formats one CSV record (RFC 4180). A cell that a spreadsheet would run as a formula gets a leading apostrophe. */
 export function csvRecord(cells: readonly string[]): string {
-  const quoted = cells.map((cell) => {
-    const isEscaped = isFormula(cell) && !/^-\d+(?:\.\d+)?$/.test(cell);
-    return `"${isEscaped ? "'" : ""}${cell.replaceAll('"', '""')}"`;
-  });
+  const quoted = cells.map((cell) => `"${escapeFormula(cell).replaceAll('"', '""')}"`);
   return `${quoted.join()}\r\n`;
 }

@@ -1,3 +1,4 @@
+import { stripVTControlCharacters } from "node:util";
 import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 
 import { toErased } from "#core/erasures/erased.ts";
@@ -186,6 +187,21 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       },
     );
 
+    test("--time-zone replaces TZ for periods, and for the dates before it", async () => {
+      setTimeZone("Europe/Copenhagn");
+      const args = [
+        "--since=2026-11-23",
+        "--until=2026-11-24",
+        "--by=day",
+        "--time-zone=Asia/Tokyo",
+        "--json",
+      ];
+      expect(JSON.parse((await run("source = /refunds", ...args)).stdout)).toMatchObject({
+        timeZone: "Asia/Tokyo",
+        groups: [{ key: ["2026-11-23"], count: 4 }],
+      });
+    });
+
     test("the command rejects a POSIX rule in TZ that Node.js would read as UTC", async () => {
       setTimeZone("CET-1CEST");
       expect((await run("source = /refunds", "--by=day")).stderr).toContain('Unknown time zone "CET-1CEST"');
@@ -254,8 +270,9 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       const [a, b] = groups.map(({ latest }) => latest!.name);
       expect((await run(...args, "--format=csv")).stdout.split("\r\n")).toEqual([
         "\ufeffsubject,count,avg,min,max,missing,not_numbers,erased,complete,latest_name,latest_time,latest_data",
-        `a,3,6.8333333333333333333,-0.5,20,0,0,0,false,${a},2026-11-22T11:05:00Z,"{""celsius"": 1,  ""id"": 12345678901234567891}"`,
-        `b,1,,,,1,0,0,false,${b},2026-11-22T10:00:00Z,'=A1\ufffd[2J`,
+        `a,3,6.8333333333333333333,-0.5,20,0,0,0,false,${a},2026-11-22T11:05:00Z,"{""celsius"": 1,\n ""id"": 12345678901234567891}"`,
+        // `run` removes escape sequences from the output.
+        `b,1,,,,1,0,0,false,${b},2026-11-22T10:00:00Z,"'=A1"`,
         "",
       ]);
     });
@@ -306,7 +323,7 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       const ids = await idsOf('source = /big time < "2026-11-20T00:00:40Z"');
       expect([groupCount, ...groups.map(({ latest }) => latest!.id)]).toEqual([
         ids.length,
-        ...ids.toSorted(),
+        ...ids.toSorted((a, b) => Number(a) - Number(b)),
       ]);
     });
 
@@ -375,10 +392,10 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
         code: 4,
         stderr: "",
         stdout: [
-          "data.currency       EVENTS       SUM  NOT NUMBERS",
-          "EUR                      2  1,200.75            0",
-          "(none)                   1      0.00            1",
-          '"=1+1,\\u001b[2J\ufffd\ufffd"       1     -3.00            0',
+          "data.currency                 EVENTS       SUM  NOT NUMBERS",
+          "EUR                                2  1,200.75            0",
+          "(none)                             1      0.00            1",
+          '"=1+1,\\u001b[2J\\u009b\\u202e"       1     -3.00            0',
           "",
           "4 events in 3 groups.",
           "",
@@ -393,7 +410,7 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
           "\ufeffdata.currency,count,sum,missing,not_numbers,erased,complete",
           "EUR,2,1200.75,0,0,0,false",
           ",1,0,0,1,0,false",
-          `"'=1+1,\ufffd[2J\ufffd\ufffd",1,-3,0,0,0,false\r\n`,
+          `"'${stripVTControlCharacters(HOSTILE)}",1,-3,0,0,0,false\r\n`,
         ].join("\r\n"),
       });
       const { stdout } = await run(...args, "--json");
@@ -411,7 +428,8 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       [["typ = x"], "Did you mean type?"],
       [['subject = "a', "--since", "now-1d"], "The filter is invalid."],
       [["--since", "now", "--until", "now-1d"], "--since must be before --until."],
-      [["--since", "2026-02-30"], "That date does not exist."],
+      [["--since", "2026-02-30"], "The date 2026-02-30 does not exist."],
+      [["--time-zone", "BST"], 'Unknown time zone "BST"'],
       [["--since", "yesterday"], "Use a date"],
       [["--by", "tags"], "several values"],
       [["--percentile-of", "data.a", "--percentiles", "p95"], "Use numbers from 0 to 100"],
