@@ -18,8 +18,9 @@ export interface Semaphore {
    * Rejects with the signal's reason if it is aborted first.
    *
    * @param priority defaults to "soon".
+   * @param waitMs replaces the semaphore's `waitMs` for this caller.
    */
-  acquire(signal: AbortSignal, priority?: Priority): Promise<Disposable | undefined>;
+  acquire(signal: AbortSignal, priority?: Priority, waitMs?: number): Promise<Disposable | undefined>;
   /** Takes a permit if one is free now. */
   tryAcquire(): Disposable | undefined;
   /** The number of waiting callers. */
@@ -33,7 +34,7 @@ export type Permits = Pick<Semaphore, "acquire">;
 type Waiter = (permit?: Disposable) => void;
 
 /** Creates a semaphore with all permits available. */
-export function createSemaphore({ concurrency, queue, waitMs }: SemaphoreOptions): Semaphore {
+export function createSemaphore({ concurrency, queue, waitMs: usualWaitMs }: SemaphoreOptions): Semaphore {
   let running = 0;
   const waiting: Readonly<Record<Priority, Set<Waiter>>> = { soon: new Set(), later: new Set() };
   const waitingCount = (): number => waiting.soon.size + waiting.later.size;
@@ -59,7 +60,7 @@ export function createSemaphore({ concurrency, queue, waitMs }: SemaphoreOptions
 
   return {
     tryAcquire,
-    async acquire(signal, priority = "soon") {
+    async acquire(signal, priority = "soon", waitMs = usualWaitMs) {
       signal.throwIfAborted();
       const free = tryAcquire();
       if (free !== undefined) return free;
@@ -91,4 +92,10 @@ export function createSemaphore({ concurrency, queue, waitMs }: SemaphoreOptions
       return waitingCount();
     },
   };
+}
+
+/** Returns a function that says how many of these milliseconds are left, so that several waits can share one limit. */
+export function countDown(ms: number): () => number {
+  const deadline = performance.now() + ms;
+  return () => Math.max(0, deadline - performance.now());
 }

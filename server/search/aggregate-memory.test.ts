@@ -81,9 +81,20 @@ test("a call that waits in vain is told what to do, and an operator keeps its pe
   const waiting = start("operator").wait();
   await Promise.all([
     expect(waiting).rejects.toThrow("Retry later, use fewer groups, or narrow the filter."),
-    vi.advanceTimersByTimeAsync(5_000),
+    vi.advanceTimersByTimeAsync(30_000),
   ]);
   expect(large.call.signal.aborted).toBe(false);
+});
+
+test("a large call waits for most of half a minute for another to end", async () => {
+  useFakeTimers();
+  const start = createServer();
+  const large = start("operator");
+  large.reserve(LARGE);
+  const waiting = start("operator").wait();
+  await vi.advanceTimersByTimeAsync(29_000);
+  large.call.abort();
+  await expect(waiting).resolves.toBeUndefined();
 });
 
 test("a tenant's large call ends after half a minute, but only once another call waits", async () => {
@@ -91,7 +102,8 @@ test("a tenant's large call ends after half a minute, but only once another call
   const start = createServer();
   const large = start({ tenant: "a" });
   large.reserve(LARGE);
-  const early = start({ tenant: "b" }).wait();
+  // A viewer gives up after five seconds.
+  const early = start({ tenant: "b", filter: "subject = b" }).wait();
   await Promise.all([expect(early).rejects.toThrow("Another large"), vi.advanceTimersByTimeAsync(60_000)]);
   expect(large.call.signal.aborted).toBe(false);
   await Promise.all([start({ tenant: "b" }).wait(), vi.advanceTimersByTimeAsync(1_000)]);

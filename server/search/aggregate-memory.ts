@@ -3,6 +3,7 @@ import { createSemaphore } from "#runtime/semaphore.ts";
 import { onAbort } from "../rpc/call.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { createSharedCounter, type Share } from "../tenants/shares.ts";
+import { AGGREGATION_WAIT_MS, aggregationWaitMs } from "./aggregate-wait.ts";
 
 // Nobody knows an aggregation's size before it has run, so a call reserves memory as it grows:
 //
@@ -14,7 +15,7 @@ import { createSharedCounter, type Share } from "../tenants/shares.ts";
 const MIB = 1024 * 1024;
 const UNRESERVED_BYTES = MIB;
 const POOL_BYTES = 32 * MIB;
-const LARGE_CALLS = { concurrency: 1, queue: 32, waitMs: 5_000 };
+const LARGE_CALLS = { concurrency: 1, queue: 32, waitMs: AGGREGATION_WAIT_MS };
 /** After this long, a tenant loses the permit as soon as another call waits for it. */
 const TENANT_PERMIT_MS = 30_000;
 const CHECK_MS = 1_000;
@@ -97,7 +98,8 @@ export function createAggregateMemory(tenantsOnly: boolean): LeaseMemory {
       },
       async waitForRoom(waiting) {
         leavePool();
-        const permit = await largeCalls.acquire(waiting, share === "operator" ? "soon" : "later");
+        const priority = share === "operator" ? "soon" : "later";
+        const permit = await largeCalls.acquire(waiting, priority, aggregationWaitMs(share));
         if (permit === undefined) throw noRoom("Another large aggregation is running.");
         becomeLarge(permit);
       },

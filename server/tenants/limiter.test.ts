@@ -1,6 +1,6 @@
 import { type DescMethod } from "@bufbuild/protobuf";
 import { type ConnectError } from "@connectrpc/connect";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { DEFAULT_TENANT_LIMITS, type TenantLimits } from "#core/tenants/limits.ts";
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
@@ -177,4 +177,19 @@ test("a viewer's token, its filter and all viewers have limits, which leave the 
   expect(await opened(1_000, "bob")).toBe(1_000);
   expect(await opened(1_000, "cat")).toBe(500);
   expect(await allowed(1, tailEvents)).toBe(1);
+});
+
+test("a tenant's aggregations wait for half a minute, and let its searches go first", async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const { start } = setUp({ searches: 1 });
+  const [running, next, last] = [1, 2, 3].map(() => start(SearchService.method.aggregateEvents));
+  const search = start(searchEvents);
+  await vi.advanceTimersByTimeAsync(29_000);
+  running!.end();
+  expect(await search.result).toBe("ok");
+  search.end();
+  expect(await next!.result).toBe("ok");
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(await last!.result).toContain("Too many concurrent searches");
 });

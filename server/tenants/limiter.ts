@@ -9,7 +9,8 @@ import { TailService } from "#gen/weir/v1/tail_pb.ts";
 import { type CallerTenant } from "../auth/auth.ts";
 import { onAbort } from "../rpc/call.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { createSemaphore, type Semaphore } from "#runtime/semaphore.ts";
+import { countDown, createSemaphore, type Semaphore } from "#runtime/semaphore.ts";
+import { AGGREGATION_WAIT_MS } from "../search/aggregate-wait.ts";
 import { type WorkMeter } from "./work.ts";
 
 /**
@@ -138,7 +139,10 @@ function tooMuchWork(limit: number, retryAfterMs: number): ConnectError {
   });
 }
 
-/** Creates a limiter. Short calls beyond a limit wait for up to `waitMs`. `now` is the monotonic clock. */
+/**
+ * Creates a limiter. Short calls beyond a limit wait for up to `waitMs`. Aggregations wait for up to
+ * {@link AGGREGATION_WAIT_MS}, and let searches go first. `now` is the monotonic clock.
+ */
 export function createTenantLimiter(
   waitMs: number,
   now: () => number = () => performance.now(),
@@ -220,15 +224,20 @@ export function createTenantLimiter(
       onAbort(signal, () => (usage.openCalls -= 1));
       const concurrency = { ...FIXED_LIMITS, ...limits }[limit];
       const semaphore = semaphoreOf(usage, limit, concurrency, LONG_CALLS.has(method) ? 0 : QUEUE);
+      const isAggregation = method === SearchService.method.aggregateEvents;
+      // It starts here, so that the three limits of a viewer share one wait.
+      const waitLeftMs = countDown(AGGREGATION_WAIT_MS);
       return async (served) => {
         // Tails and exports are slowed down instead, but a tail may begin with a search.
         const waitMs = isRead || method === TailService.method.tailEvents ? meter.readWaitMs() : 0;
         if (waitMs > MAX_READ_DEBT_MS) throw tooMuchWork(limits.requestsPerSecond, waitMs);
-        const permit = await semaphore.acquire(served);
+        const permit = await (isAggregation
+          ? semaphore.acquire(served, "later", waitLeftMs())
+          : semaphore.acquire(served));
         if (permit === undefined) throw tenantLimitReached(limit, concurrency, 1_000);
         onAbort(served, () => permit[Symbol.dispose]());
         // An aggregation pays for each of its steps, as an export does.
-        if (isRead && method !== SearchService.method.aggregateEvents) {
+        if (isRead && !isAggregation) {
           const startedAt = now();
           onAbort(served, () => meter.record({ readMs: now() - startedAt }));
         }

@@ -1,4 +1,10 @@
-import { createSemaphore, type Permits, type Semaphore, type SemaphoreOptions } from "#runtime/semaphore.ts";
+import {
+  countDown,
+  createSemaphore,
+  type Permits,
+  type Semaphore,
+  type SemaphoreOptions,
+} from "#runtime/semaphore.ts";
 
 /** In whose name a call uses something that the server has a limited amount of. It grants no access. */
 export type Share = "operator" | TenantShare;
@@ -76,14 +82,16 @@ export interface SharedSemaphore extends Pick<Semaphore, "waiting"> {
 
 /**
  * Creates a semaphore that shares its permits by the rule of {@link limitsOf}. Each limit has a queue of its own, in which
- * a call waits for up to `waitMs`. So a caller that exceeds its share fills nobody else's queue.
+ * a call waits for up to `waitMs`. So a caller that exceeds its share fills nobody else's queue. A caller's own `waitMs`
+ * is for all the queues together.
  */
 export function createSharedSemaphore(options: SemaphoreOptions, tenantsOnly: boolean): SharedSemaphore {
   /** Only the groups that hold or await a permit. */
   const groups = new Map<string, { readonly semaphore: Semaphore; calls: number }>();
   return {
     permitsOf: (share) => ({
-      async acquire(signal, priority) {
+      async acquire(signal, priority, waitMs) {
+        const waitLeftMs = waitMs === undefined ? undefined : countDown(waitMs);
         using permits = new DisposableStack();
         for (const [name, concurrency] of limitsOf(share, options.concurrency, tenantsOnly)) {
           const group = groups.get(name) ?? {
@@ -96,7 +104,8 @@ export function createSharedSemaphore(options: SemaphoreOptions, tenantsOnly: bo
             group.calls -= 1;
             if (group.calls === 0) groups.delete(name);
           });
-          if (permits.use(await group.semaphore.acquire(signal, priority)) === undefined) return undefined;
+          const permit = await group.semaphore.acquire(signal, priority, waitLeftMs?.());
+          if (permits.use(permit) === undefined) return undefined;
         }
         return permits.move();
       },

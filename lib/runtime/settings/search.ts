@@ -63,7 +63,7 @@ export const SEARCH = defineGroup({
       default: "4",
       unit: "exports",
       description:
-        "How many exports and aggregations run concurrently. Each uses a connection of WEIR_READ_DATABASE_POOL while it fetches events. Further ones fail with UNAVAILABLE. Those of tenants and viewers count only while they fetch, and eight times as many of them can be open.",
+        "How many exports and aggregations run concurrently. Each uses a connection of WEIR_READ_DATABASE_POOL while it fetches events. Further exports wait for a second and further aggregations for 30 seconds, and then fail with UNAVAILABLE. The operator's aggregations take at most three quarters of this number. The calls of tenants and viewers count only while they fetch, and eight times as many of them can be open.",
     },
     exportStatementTimeoutMs: {
       name: "WEIR_SEARCH_EXPORT_STATEMENT_TIMEOUT",

@@ -68,6 +68,13 @@ async function aggregate({ search }: Clients, request: Request): Promise<Aggrega
   return message.value;
 }
 
+/** Resolves when a blocked aggregation has had the only permit for a second. */
+async function untilExportIsRefused(): Promise<void> {
+  await expect.poll(() => sql(site.weir, READS)).not.toHaveLength(0);
+  const { reason } = await rejectionOf(Array.fromAsync(site.operator.search.exportEvents({})));
+  expect(reason).toBe("STREAM_CAPACITY");
+}
+
 /** Locks a table, until the result is called or the test ends. */
 async function lock(table: string): Promise<() => Promise<void>> {
   const blocker = new pg.Client({ connectionString: site.weir.databaseUrl });
@@ -272,7 +279,7 @@ describe("limits", () => {
     });
   });
 
-  test("large calls run one after another, and one that waits too long is told what to do", async () => {
+  test("large calls run one after another", async () => {
     // Eleven large events exceed a tenant's share of the memory, and the connection's buffers.
     const request = { filter: "source = large id = l1*", groupBy: ["id"], latest: true };
     const json = JSON.stringify(request);
@@ -284,10 +291,6 @@ describe("limits", () => {
     const reader = unread.body!.getReader();
     let received = "";
     while (!received.includes('"result"')) received += Buffer.from((await reader.read()).value!).toString();
-    expect(await rejectionOf(aggregate(site.acme, request))).toMatchObject({
-      reason: "STREAM_CAPACITY",
-      message: expect.stringContaining("use fewer groups, or narrow the filter") as string,
-    });
 
     const unlock = await lockEvents();
     const next = aggregate(site.acme, request);
@@ -299,7 +302,7 @@ describe("limits", () => {
     expect(await next).toMatchObject({ count: 11n, groups: { length: 11 } });
   });
 
-  test("a call beyond the server's limit is rejected, and a cancelled call frees its place", async () => {
+  test("a cancelled call frees its permit, or its place in the queue", async () => {
     const unlock = await lockEvents();
     const stop = new AbortController();
     const calls = [1, 2].map(() =>
@@ -309,7 +312,7 @@ describe("limits", () => {
         ),
       ),
     );
-    expect((await Promise.race(calls)).reason).toBe("STREAM_CAPACITY");
+    await untilExportIsRefused();
     stop.abort();
     await Promise.allSettled(calls);
     await expect.poll(() => sql(site.weir, READS)).toHaveLength(0);
@@ -320,11 +323,11 @@ describe("limits", () => {
   test("a slow call reports its progress before its result", async () => {
     const unlock = await lockEvents();
     const request = { filter: "source = large", sum: "data.text[*]" };
-    const calls = [1, 2].map(() => Array.fromAsync(site.operator.search.aggregateEvents(request)));
-    // The second call is rejected after a second, so the first is then due to report.
-    await rejectionOf(Promise.race(calls));
+    const call = Array.fromAsync(site.operator.search.aggregateEvents(request));
+    // After that second, the call is due to report.
+    await untilExportIsRefused();
     await unlock();
-    const messages: AggregateEventsResponse[] = await Promise.any(calls);
+    const messages: AggregateEventsResponse[] = await call;
     expect(messages[0]!.message).toMatchObject({
       case: "progress",
       value: { searchedTo: expect.anything() as unknown },

@@ -1,12 +1,18 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 
+import { parseDuration } from "#frontend/duration.ts";
+
 import { blocksOf } from "../../support/markdown.ts";
 import { openPool } from "../../support/postgres/query.ts";
+import { createClients, rejectionOf } from "../../support/server/clients.ts";
 import { sketch } from "../../support/server/events.ts";
 import { type Installation, startInstallation } from "../../support/server/tenant-installation.ts";
 import { startWeir } from "../../support/weir.ts";
 import { loadReference, type Reference, type Reply } from "../openapi/reference.ts";
 
+const GUIDE = "docs/guides/search.md";
+const BLOCKED_READS = `select from pg_stat_activity
+  where datname = current_database() and wait_event_type = 'Lock' and application_name = 'weir server export'`;
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 /** Yesterday at 22:00 in UTC, which is today in Tokyo. */
@@ -54,6 +60,12 @@ async function viewerToken(): Promise<string> {
   return (await site.operator.tenants.createViewerToken(created)).secret;
 }
 
+/** Expects an export to be refused, after it has waited a second for the only permit. */
+async function expectNoPermit(): Promise<void> {
+  const { reason } = await rejectionOf(Array.fromAsync(site.operator.search.exportEvents({})));
+  expect(reason).toBe("STREAM_CAPACITY");
+}
+
 interface InfinityQuery {
   readonly url: string;
   readonly url_options: { readonly params: readonly Readonly<Record<"key" | "value", string>>[] };
@@ -61,10 +73,46 @@ interface InfinityQuery {
   readonly columns: readonly { readonly selector: string }[];
 }
 
+/** The time range of a panel, in milliseconds since 1970. */
+interface TimeRange {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** Expands only the macros that Infinity's backend knows, because no browser expands the others for an alert rule. */
+function expandMacros(text: string, { from, to }: TimeRange): string {
+  const chooseInterval = (_macro: string, list: string): string => {
+    const args = list.split(",");
+    const limit = args.findIndex((each, index) => index % 2 === 0 && to - from <= (parseDuration(each) ?? 0));
+    return limit < 0 ? args.at(-1)! : args[limit + 1]!;
+  };
+  return text
+    .replace(/\$__customInterval\((.*?)\)/, chooseInterval)
+    .replace("${__timeFrom}", String(from))
+    .replace("${__timeTo}", String(to));
+}
+
+/** Requests the URL of the manual's Grafana panel, and returns the panel's columns. */
+async function queryPanel(range: TimeRange, filter?: string): Promise<unknown[][]> {
+  const panel = blocksOf(GUIDE).find(({ text }) => text.includes("infinity-datasource"))!;
+  const target = (JSON.parse(panel.text) as { targets: InfinityQuery[] }).targets[0]!;
+  const query = new URLSearchParams();
+  for (const { key, value } of target.url_options.params) query.append(key, expandMacros(value, range));
+  if (filter !== undefined) query.set("filter", filter);
+  // Infinity sorts the parameters by name.
+  query.sort();
+  const reply = await reference.fetch(`${target.url}?${String(query)}`, bearer(token));
+  expect(reply.status, JSON.stringify(reply.body).slice(0, 300)).toBe(200);
+  const rows = (reply.body as Record<string, Record<string, unknown>[]>)[target.root_selector]!;
+  // In a selector, a dot without a backslash leads into an object.
+  const names = target.columns.map(({ selector }) => selector.split(/(?<!\\)\./)[0]!.replaceAll("\\", ""));
+  return rows.map((row) => names.map((name) => row[name]));
+}
+
 test.each([
   [
-    0,
-    "utc",
+    "an hour",
+    60 * MINUTE_MS + 123,
     [
       [at(0), "/a", 30],
       [at(0), "/b", 200],
@@ -72,34 +120,16 @@ test.each([
     ],
   ],
   [
-    2,
-    "Asia/Tokyo",
+    "a month",
+    30 * DAY_MS,
     [
-      [`${TODAY}T00:00:00+09:00`, "/a", 30],
-      [`${TODAY}T00:00:00+09:00`, "/b", 200],
+      [at(-22 * 60), "/a", 30],
+      [at(-22 * 60), "/b", 200],
     ],
   ],
-])(
-  "the manual's Grafana panel gets its columns, with its period number %i",
-  async (period, zone, expected) => {
-    const panel = blocksOf("docs/guides/search.md").find(({ text }) => text.includes("infinity-datasource"))!;
-    const target = (JSON.parse(panel.text) as { targets: InfinityQuery[] }).targets[0]!;
-    const query = new URLSearchParams();
-    for (const { key, value } of target.url_options.params) {
-      const expanded = value
-        .replace("${__timeFrom}", String(START))
-        .replace("${__timeTo}", String(START + 60 * MINUTE_MS + 123))
-        .replace("${__timezone}", zone)
-        .replace(/\$__customInterval\(\w+,(\w+),\w+,(\w+),(\w+)\)/, `$${period + 1}`);
-      query.append(key, expanded);
-    }
-    const { body } = await reference.fetch(`${target.url}?${String(query)}`, bearer(token));
-    const rows = (body as Record<string, Record<string, unknown>[]>)[target.root_selector]!;
-    // In a selector, a dot without a backslash leads into an object.
-    const names = target.columns.map(({ selector }) => selector.split(/(?<!\\)\./)[0]!.replaceAll("\\", ""));
-    expect(rows.map((row) => names.map((name) => row[name]))).toEqual(expected);
-  },
-);
+])("the manual's Grafana panel gets its columns for %s", async (_, length, expected) => {
+  expect(await queryPanel({ from: START, to: START + length })).toEqual(expected);
+});
 
 test("returns the first rows, and the totals of all groups", async () => {
   const values = "sum=data.ms&avg=data.ms&min=data.ms&max=data.ms&distinct=ext.user";
@@ -252,7 +282,7 @@ describe("as a call of AggregateEvents", () => {
     });
 
     const unread = await fetch(`${site.weir.baseUrl}/v1/stats?${query}&limit=100`, bearer(token));
-    expect(await get("")).toMatchObject({ status: 503 });
+    await expectNoPermit();
     await unread.body!.cancel();
     const { rows } = (await get(`${query}&limit=100`)).body as {
       rows: { id: string; latest: { data: string } }[];
@@ -260,15 +290,25 @@ describe("as a call of AggregateEvents", () => {
     expect(rows.map(({ id, latest }) => [id, latest.data.length])).toEqual(ids.map((id) => [id, 900_000]));
   });
 
-  test("a viewer token may have one call at a time", { tags: "slow" }, async () => {
+  test("a dashboard's twenty calls wait their turn, with every kind of token", { tags: "slow" }, async () => {
     const viewer = await viewerToken();
-    await using pool = openPool(site.weir.databaseUrl, 1);
+    await using pool = openPool(site.weir.databaseUrl, 2);
     const blocker = await pool.connect();
     await blocker.query("begin; lock table events.event");
-    const calls = [get("", viewer), get("", viewer)];
-    const first = await Promise.race(calls).finally(() => blocker.release(true));
-    await Promise.all(calls);
-    expect(first).toMatchObject({ status: 429 });
+    const dashboard = (secret: string) =>
+      Array.from({ length: 20 }, () => get("filter=type=api.request&by=source", secret));
+    const calls = dashboard(viewer);
+    try {
+      await expect.poll(async () => (await pool.query(BLOCKED_READS)).rows).not.toHaveLength(0);
+      calls.push(...dashboard(token), ...dashboard(site.acme.token));
+      // A viewer token may have one call at a time, and a search waits for only a second.
+      const search = createClients(site.weir.baseUrl, viewer).search.searchEvents({});
+      expect((await rejectionOf(search)).reason).toBe("TENANT_LIMIT");
+      await expectNoPermit();
+    } finally {
+      blocker.release(true);
+    }
+    expect((await Promise.all(calls)).map(({ status }) => status)).toEqual(calls.map(() => 200));
   });
 
   // It comes last, because it locks the tenant out.
@@ -281,4 +321,18 @@ describe("as a call of AggregateEvents", () => {
     for (const secret of [site.acme.token, viewer])
       await expect.poll(() => get("", secret)).toMatchObject({ status: 429 });
   });
+});
+
+// It comes last, because the other tests count all events.
+test("the manual's Grafana panel gets 70 routes over seven days", { tags: "slow" }, async () => {
+  const routes = Array.from({ length: 70 }, (_, index) => `/${10 + index}`);
+  const minutes = Array.from({ length: 7 * 24 }, (_, hour) => (hour - 7 * 24) * 60);
+  const points = minutes.flatMap((minute) => routes.map((route, ms) => ({ minute, route, ms })));
+  const events = points.map(({ minute, route, ms }) => request(minute, JSON.stringify({ route, ms })));
+  for (let start = 0; start < events.length; start += 256)
+    await site.publish(...events.slice(start, start + 256));
+  // Infinity makes a series for each route only if the rows are in time order.
+  expect(await queryPanel({ from: START - 7 * DAY_MS, to: START })).toEqual(
+    points.map(({ minute, route, ms }) => [at(minute), route, ms]),
+  );
 });

@@ -49,7 +49,8 @@ test("1,000 calls can wait, another is refused at once, and a call that ends mak
 });
 
 test.each([
-  ["aggregateEvents", DEFAULT_TENANT_LIMITS.searches],
+  // Fifty more wait in the tenant's own queue.
+  ["aggregateEvents", DEFAULT_TENANT_LIMITS.searches + 50],
   ["exportEvents", 1],
 ] as const)("a tenant's limit on calls of %s leaves room for others to wait", async (method, allowed) => {
   const { wait, signal, store } = setUp();
@@ -58,8 +59,9 @@ test.each([
   const limits = { ...DEFAULT_TENANT_LIMITS, requestsPerSecond: MAX_WAITING };
   async function call(id: string): Promise<boolean> {
     const admit = limiter.charge({ id, limits }, SearchService.method[method], signal);
-    await admit(signal);
-    return wait(signal);
+    const served = new AbortController();
+    await admit(served.signal);
+    return wait(signal).finally(() => served.abort());
   }
   const flood = Array.from({ length: MAX_WAITING }, () =>
     call("noisy").catch((error: unknown) => weirErrorOf(error)?.reason),

@@ -625,8 +625,9 @@ export type AggregateEventsRequest = Message<"weir.v1.AggregateEventsRequest"> &
   /**
    * The order of the groups: "key", "count", or a value that the request asks for, which is "sum", "avg", "min", "max",
    * "distinct" or a percentile such as "p95". It is ascending unless " desc" follows. Groups that lack the value come
-   * last either way, and ties are ordered by key. Keys are compared in the order of `group_by`: periods by time, and
-   * other values as text, by code point, with null last.
+   * last either way, and ties are ordered by key. Keys are compared in the order of `group_by`: periods by time,
+   * severities by level, and other values as numbers if they are written like JSON numbers. Numbers come before the
+   * remaining text, which is compared by code point. Null is always last.
    *
    * By default, groups are in time order if `group_by` has a period, and then by sum and by count, largest first.
    *
@@ -2126,7 +2127,8 @@ export const SearchService: GenService<{
    * messages before the result. Check the result's `complete` before you rely on it.
    *
    * The call first waits up to five seconds until the events that were accepted before it are stored. An event that
-   * is stored during the call may or may not be counted, but never twice.
+   * is stored during the call may or may not be counted, but never twice. If the server is busy with other
+   * aggregations, the call waits up to 30 s for them, or 5 s with a viewer token.
    *
    * Errors:
    * - INVALID_ARGUMENT if the filter is invalid (INVALID_FILTER), or another field of the request is
