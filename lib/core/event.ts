@@ -69,6 +69,8 @@ export interface StoredEvent extends AcceptedEvent {
   readonly eraseTime?: number;
   /** The idempotency key of an event that was erased on its way from the log. Only a hash of it is stored. */
   readonly erasedKey?: string;
+  /** Set if the release that stored it did not recognise the level in its `severitytext`. See `storedSeverityOf`. */
+  readonly hasNoSeverity?: true;
 }
 
 /** A stored event without its payload, as it appears in lists. */

@@ -35,7 +35,18 @@ test("severitytext accepts OpenTelemetry's short names, ignoring case", () => {
   });
 });
 
-test.each(["WARNING", "INFO1", "INFO5", "INFO 2", "", "ınfo", "notice", "constructor"])(
+test.each([
+  ["syslog", "debug info notice warning err crit alert emerg", [5, 9, 10, 13, 17, 18, 19, 21]],
+  ["RFC 5424", "Informational Error Emergency", [9, 17, 21]],
+  ["Python", "DEBUG INFO WARNING ERROR CRITICAL", [5, 9, 13, 17, 21]],
+  ["java.util.logging", "FINEST FINER FINE CONFIG INFO WARNING SEVERE", [1, 5, 6, 7, 9, 13, 17]],
+  [".NET", "Trace Verbose Debug Information Warning Error Critical", [1, 5, 5, 9, 13, 17, 21]],
+  ["Zap", "debug info warn error dpanic panic fatal", [5, 9, 13, 17, 18, 19, 21]],
+])("severitytext accepts the levels of %s", (_, levels, numbers) => {
+  expect(levels.split(" ").map((severitytext) => severityOf(event({ severitytext })))).toEqual(numbers);
+});
+
+test.each(["WARNING2", "INFO1", "INFO5", "INFO 2", "", "ınfo", "loud", "constructor"])(
   "severitytext %j is not recognised",
   (severitytext) => {
     expect(severityOf(event({ severitytext }))).toBeUndefined();

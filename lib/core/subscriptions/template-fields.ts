@@ -2,7 +2,7 @@ import { readJsonArray, readJsonObject } from "../encoding/json.ts";
 import { type StoredEvent } from "../event.ts";
 import { type Field, type Segment } from "../filter/tree.ts";
 import { type Payload, readPayload } from "../payload/read.ts";
-import { SEVERITY_NAMES, severityOf } from "../search/severity.ts";
+import { severityNameOf, storedSeverityOf } from "../search/severity.ts";
 import { tagsOf } from "../search/tags.ts";
 
 /** An event to send to a webhook. A test event or an example was never stored, so it has only `event`. */
@@ -15,12 +15,8 @@ interface Node {
 }
 
 /** Returns a function that gives a field of the event as JSON text: "null" if the event does not have it. */
-export function readFields({
-  event,
-  acceptTime,
-  position,
-  principal,
-}: OutgoingEvent): (field: Field) => string {
+export function readFields(outgoing: OutgoingEvent): (field: Field) => string {
+  const { event, acceptTime, position, principal } = outgoing;
   let payload: Node | undefined;
   return (field) => {
     switch (field.kind) {
@@ -32,7 +28,7 @@ export function readFields({
         if (field.name === "time") return toJson(event.time?.text);
         return toJson(acceptTime === undefined ? undefined : new Date(acceptTime));
       case "severity":
-        return toJson(SEVERITY_NAMES[Math.ceil((severityOf(event) ?? 0) / 4) - 1]);
+        return toJson(severityNameOf(storedSeverityOf(outgoing)));
       case "tags":
         return toJson(tagsOf(event));
       case "position":

@@ -4,7 +4,7 @@ import { hash } from "node:crypto";
 import { floorMicros, parseTimestamp, toMicros } from "#core/encoding/timestamp.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type EventSummary, type StoredEvent } from "#core/event.ts";
-import { severityOf } from "#core/search/severity.ts";
+import { hasSeverityByLevel, storedSeverityOf } from "#core/search/severity.ts";
 import { tagsOf } from "#core/search/tags.ts";
 import { type EventRecord } from "#core/store/lookup.ts";
 import { type FullKey } from "#core/store/writer.ts";
@@ -53,6 +53,8 @@ interface Attributes {
   readonly log: string;
   readonly storedAt: string;
   readonly eraseTime: number | undefined;
+  /** Set if the field `severity` has the number of a level such as WARNING. Without this, such an event has no severity. */
+  readonly hasSeverityByLevel: true | undefined;
 }
 
 /** The `_id` of an event. It begins with the time, so that recent ids are close together in the index. */
@@ -99,6 +101,7 @@ export function encodeDocument({ stored, storedAt, log }: Document): string {
     log: String(log),
     storedAt: String(storedAt),
     eraseTime: stored.eraseTime,
+    hasSeverityByLevel: (!stored.hasNoSeverity && hasSeverityByLevel(event)) || undefined,
   };
   const payload = data && Buffer.from(data.bytes.buffer, data.bytes.byteOffset, data.bytes.byteLength);
   return JSON.stringify({
@@ -114,7 +117,7 @@ export function encodeDocument({ stored, storedAt, log }: Document): string {
     id,
     type,
     tenant: tenantOf(event),
-    severity: severityOf(event),
+    severity: storedSeverityOf(stored),
     data_size: attributes.dataSize,
     subject,
     tags: tagsOf(event),
@@ -147,8 +150,8 @@ export function toStoredEvent(source: Source): StoredEvent {
 export function toRecord(source: Source): EventRecord {
   const attributes = JSON.parse(source.attributes) as Attributes;
   const stored = withoutPayload(attributes);
-  const event = { ...stored.event, data: undefined };
-  const [severity, tags] = [severityOf(event), tagsOf(event)];
+  const severity = storedSeverityOf(stored);
+  const tags = tagsOf({ ...stored.event, data: undefined });
   return {
     event: { ...stored, dataSize: attributes.dataSize, severity, tags },
     eventTime: occurredAt(stored),
@@ -164,6 +167,7 @@ export function payloadOf({ text, base64 }: Omit<Source, "attributes">): Uint8Ar
 
 function withoutPayload(attributes: Attributes): Omit<EventSummary, "dataSize" | "severity" | "tags"> {
   const { id, source, type, subject, time, datacontenttype, dataschema, topic, partition } = attributes;
+  const extensions = new Map(attributes.extensions);
   return {
     event: {
       id,
@@ -173,7 +177,7 @@ function withoutPayload(attributes: Attributes): Omit<EventSummary, "dataSize" |
       time: time === undefined ? undefined : parseTimestamp(time),
       datacontenttype,
       dataschema,
-      extensions: new Map(attributes.extensions),
+      extensions,
     },
     acceptTime: attributes.acceptTime,
     ...(attributes.ageFrom !== undefined && { ageFrom: attributes.ageFrom }),
@@ -182,5 +186,6 @@ function withoutPayload(attributes: Attributes): Omit<EventSummary, "dataSize" |
     traceState: attributes.traceState,
     position: { topic, partition, offset: BigInt(attributes.offset) },
     ...(attributes.eraseTime !== undefined && { eraseTime: attributes.eraseTime }),
+    ...(!attributes.hasSeverityByLevel && hasSeverityByLevel({ extensions }) && { hasNoSeverity: true }),
   };
 }
