@@ -1658,7 +1658,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.Subscription.destination": "Where deliveries go. Required, unless `expect` or `expect_every` is set.",
   "weir.v1.Subscription.name": "\"subscriptions/{id}\" or \"tenants/{tenant}/subscriptions/{id}\".",
   "weir.v1.Subscription.description": "Free text, at most 1,024 bytes.",
-  "weir.v1.Subscription.filter": "A filter as in SearchEvents; empty matches every event. Relative times such as now-1h are rejected.",
+  "weir.v1.Subscription.filter": "A filter as in SearchEvents; empty matches every event. Relative times such as now-1h are rejected. A list with IN\nis saved in its form with OR.",
   "weir.v1.Subscription.webhook": "Weir posts each event to a URL.",
   "weir.v1.Subscription.pull": "Clients fetch events with PullDeliveries.",
   "weir.v1.Subscription.sqs": "Weir sends each event to a queue of Amazon SQS.",

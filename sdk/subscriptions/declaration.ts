@@ -10,6 +10,7 @@ import {
 } from "@bufbuild/protobuf";
 import { isReflectList, isReflectMessage, reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
 import type { Duration, Timestamp } from "@bufbuild/protobuf/wkt";
+import { expandLists } from "../../lib/core/filter/expand-lists.ts";
 import { checkKeys } from "../checks.ts";
 import {
   type CreateSubscriptionRequest,
@@ -123,8 +124,9 @@ export function findDifferences({ request, paths }: Declaration, actual: Subscri
   return actual.destination.case === "pull" ? differences : ["pull", ...differences];
 }
 
-/** A field's value as Weir stores it: durations in whole milliseconds, and statuses as a set. Filters are stored as written. */
+/** A field's value as Weir stores it: durations in whole milliseconds, statuses as a set, and a filter's lists with OR. */
 function comparableAt(subscription: Subscription, path: FieldPath): string {
+  if (path[0] === SubscriptionSchema.field.filter) return expandLists(subscription.filter);
   let value: unknown = reflect(SubscriptionSchema, subscription);
   for (const field of path) value = (value as ReflectMessage).get(field);
   const items = (isReflectList(value) ? [...value] : [value]).map((item) => {

@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
+import { toSavedText } from "#core/filter/saved.ts";
 import { quote } from "#core/violations.ts";
 import { planByIndex } from "#core/dead-letters/replay.ts";
 import { describeStall } from "#core/stalled-job.ts";
@@ -63,7 +64,7 @@ export function createRedrives(options: DeadLetterOptions): Methods {
     };
   return {
     startRedrive(request, context) {
-      const { selection, maxPerSecond } = readStart(request);
+      const { selection, savedFilter, maxPerSecond } = readStart(request);
       const isDry = request.dryRun ?? true;
       return withPermit(context, async () => {
         const warnings = await warnOfConflicts(options, selection);
@@ -71,7 +72,7 @@ export function createRedrives(options: DeadLetterOptions): Methods {
         const started = await startRedrive(db, {
           id: randomUUID(),
           group: owner.group,
-          filter: selection.canonical,
+          filter: savedFilter,
           reason: selection.value.reason,
           maxPerSecond,
           startedBy: callerOf(context).principal,
@@ -102,16 +103,21 @@ export function createRedrives(options: DeadLetterOptions): Methods {
   };
 }
 
-function readStart(request: StartRedriveRequest): { selection: Selection; maxPerSecond: number } {
+function readStart(request: StartRedriveRequest): {
+  selection: Selection;
+  savedFilter: string;
+  maxPerSecond: number;
+} {
   const { maxPerSecond } = request;
   const fields = createRequestFields();
   const selection = readSelection(request, "oldest", fields);
+  const savedFilter = fields.take(toSavedText(selection.canonical, selection.value.filter)) ?? "";
   if (maxPerSecond < 0 || maxPerSecond > MAX_RATE) {
     const description = `max_per_second is ${maxPerSecond}. Use 1 to ${MAX_RATE}, or 0 for the default of ${DEFAULT_RATE}.`;
     fields.check("max_per_second", description);
   }
   fields.throwIfInvalid();
-  return { selection, maxPerSecond: maxPerSecond === 0 ? DEFAULT_RATE : maxPerSecond };
+  return { selection, savedFilter, maxPerSecond: maxPerSecond === 0 ? DEFAULT_RATE : maxPerSecond };
 }
 
 /** Counts the expected outcomes for a dry run, using only the index. */

@@ -16,7 +16,7 @@ import {
 import { isLeased } from "#postgres/db/lease.ts";
 import { type ErasureRow } from "#postgres/erasures/erasures.ts";
 import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
-import { readFilter } from "../rpc/fields/filter.ts";
+import { readFilterToSave } from "../rpc/fields/filter.ts";
 import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
 
 type ErasureMessage = MessageInitShape<typeof ErasureSchema>;
@@ -153,9 +153,9 @@ export function readContaining({ filter, reason, containing }: StartErasureReque
       "filter",
       "With containing, leave filter empty. To narrow the events that are searched, use containing.filter.",
     );
-  fields.take(readFilter(narrowing), "containing.filter");
+  const read = fields.take(readFilterToSave(narrowing), "containing.filter");
   fields.throwIfInvalid();
-  return { text, filter: narrowing };
+  return { text, filter: read!.saved };
 }
 
 /** Returns the valid items of a request, and adds a violation for each other. */

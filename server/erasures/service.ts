@@ -26,8 +26,9 @@ import { callerOf } from "../auth/auth.ts";
 import { type AdminContext } from "../context.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
-import { readFilter } from "../rpc/fields/filter.ts";
+import { readFilterToSave } from "../rpc/fields/filter.ts";
 import { readPage, rowTokens } from "../rpc/fields/pages.ts";
+import { requireReadable } from "../rpc/fields/saved-filters.ts";
 import { failedPrecondition } from "../subscriptions/errors.ts";
 import { awaitDeliveries, countUnfinished } from "./deliveries.ts";
 import {
@@ -80,8 +81,9 @@ export function createErasureService(
   }
 
   async function startByFilter(request: StartErasureRequest, context: HandlerContext) {
-    const filter = readStart(request);
+    const { filter, saved } = readStart(request);
     const { query, ranges, events, examples } = await withPermit(context, async (signal) => {
+      await requireReadable(database, saved);
       const now = Date.now();
       const logRanges = await confirmedRanges(admin, topic);
       const sought = { filter, now, topic, ends: endsOf(logRanges) };
@@ -102,7 +104,7 @@ export function createErasureService(
     if (request.cancelDeliveries !== true) await awaitDeliveries(server, query, events, context);
     return withPermit(context, async () => {
       const planned = await plan(request.reason, query.now, {}, context);
-      const erasure = { ...planned, filter: request.filter, endOffsets: toEndOffsets(ranges) };
+      const erasure = { ...planned, filter: saved, endOffsets: toEndOffsets(ranges) };
       return { erasure: await start(erasure, [], context), examples };
     });
   }
@@ -112,6 +114,7 @@ export function createErasureService(
     const containing = readContaining(request);
     const { reason, dryRun: isDryRun = true, expectedCount } = request;
     return withPermit(context, async (signal) => {
+      await requireReadable(database, containing.filter);
       const now = Date.now();
       const ranges = await confirmedRanges(admin, topic);
       const counted = isDryRun ? await countUnreachable(ranges, signal) : {};
@@ -212,7 +215,7 @@ function endsOf(ranges: LogRanges): LogOffsets {
 function readStart({ filter: text, reason }: StartErasureRequest) {
   const fields = createRequestFields();
   checkText("reason", reason, fields);
-  const { filter } = valueOf(readFilter(text));
+  const { filter, saved } = valueOf(readFilterToSave(text));
   if (filter === undefined)
     fields.add(
       "filter",
@@ -228,7 +231,7 @@ function readStart({ filter: text, reason }: StartErasureRequest) {
         "with --containing (Containing in the console, containing.text in the API).",
     );
   fields.throwIfInvalid();
-  return filter!;
+  return { filter: filter!, saved };
 }
 
 function confirmCount(actual: number, expected: bigint | undefined): void {

@@ -40,6 +40,7 @@ import { type AdminContext } from "../context.ts";
 import { toSelectionMessage } from "../deliveries/selection.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { encrypted, readPage, rowTokens } from "../rpc/fields/pages.ts";
+import { requireReadable } from "../rpc/fields/saved-filters.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
 import { failedPrecondition, found, requireDeliveries } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";
@@ -173,6 +174,7 @@ export function createRecoveryMethods(
     const planOrStart = async (of: RecoveryRange) =>
       request.dryRun === false ? { recovery: await start(ref, of, context) } : dryRun(ref, of, context);
     return withPermit(context, async () => {
+      await requireReadable(database, range.filter);
       if (range.mode !== "CANCEL") {
         if (range.mode === "MISSING" && request.dryRun === false && !request.allowRepeats)
           await checkRepeats(ref, range, context);

@@ -12,7 +12,7 @@ import { type RecoveryRange } from "#postgres/recoveries/store.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { requireSelection } from "../deliveries/selection.ts";
 import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
-import { readFilter } from "../rpc/fields/filter.ts";
+import { readFilterToSave } from "../rpc/fields/filter.ts";
 import { readSubscriptionName } from "../subscriptions/names.ts";
 import { checkTenantFilter } from "../subscriptions/tenant-limits.ts";
 
@@ -97,8 +97,8 @@ function readTarget(
 ): { readonly ref: SubscriptionRef | undefined; readonly filter: string } {
   const ref = fields.take(readSubscriptionName(context, subscription, "subscription"));
   const tenant = ref && ownerOf(ref.id);
-  const parsed = fields.take(readFilter(filter, allowedFieldsOf(tenant)));
+  const parsed = fields.take(readFilterToSave(filter, allowedFieldsOf(tenant)));
   const problem = tenant !== undefined && parsed?.filter ? checkTenantFilter(parsed.filter, true) : undefined;
   fields.check("filter", problem);
-  return { ref, filter: parsed?.canonical === "" ? "" : filter };
+  return { ref, filter: parsed?.canonical === "" ? "" : (parsed?.saved ?? filter) };
 }

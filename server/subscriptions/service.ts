@@ -38,6 +38,7 @@ import { checkDropLimit, readDropLimit } from "../deliveries/drop-limit.ts";
 import { toAttemptMessage, visibleTo } from "../deliveries/mappers.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
+import { requireReadable } from "../rpc/fields/saved-filters.ts";
 import { findCleared } from "../rpc/fields/update-mask.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
@@ -58,6 +59,7 @@ import {
   checkSecret,
   readStartTime,
   type ReadSubscription,
+  filtersOf,
   readSubscription,
 } from "./validation.ts";
 import { fillDefaults } from "./webhook-defaults.ts";
@@ -123,7 +125,11 @@ export function createSubscriptionService(
     );
     fields.throwIfInvalid();
     const { spec } = read;
-    const warnings = await withPermit(context, () => checkUpdate(database, current, spec));
+    const newFilters = filtersOf(spec).filter((each) => !filtersOf(current).includes(each));
+    const warnings = await withPermit(context, async () => {
+      await requireReadable(database, ...newFilters);
+      return checkUpdate(database, current, spec);
+    });
     const versions = { before: stored, request: changes, after: toSpecMessage(id, spec) };
     return { read, before, warnings, clearedFields: findCleared(SubscriptionSchema, mask ?? [], versions) };
   }
@@ -159,6 +165,7 @@ export function createSubscriptionService(
       fields.throwIfInvalid();
       const warnings = await withPermit(context, async () => {
         if (await findSubscription(database, ref)) throw alreadyExists(id);
+        await requireReadable(database, ...filtersOf(spec));
         return checkCreation(database, spec, since, owner);
       });
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);

@@ -60,5 +60,5 @@ export function checkTenantLimits(
 export function checkTenantFilter(filter: Filter, isNew: boolean): string | undefined {
   if (conditionsOf(filter).filter((condition) => costOf(condition) > 0).length > MAX_PAYLOAD_CONDITIONS)
     return `At most ${MAX_PAYLOAD_CONDITIONS} conditions may test the payload or search for text.`;
-  return isNew ? checkScans(filter, MAX_SCANS) : undefined;
+  return isNew ? checkScans(conditionsOf(filter), MAX_SCANS) : undefined;
 }

@@ -11,7 +11,7 @@ import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { EXPECT_EVERY_RANGE, hasExpect, readExpectation } from "../expectations/message.ts";
 import { listChoices } from "../rpc/choices.ts";
 import { type DurationRange, type RequestFields } from "../rpc/fields/fields.ts";
-import { readFilter } from "../rpc/fields/filter.ts";
+import { readFilterToSave } from "../rpc/fields/filter.ts";
 import { readPull } from "./pull-destination.ts";
 import { readRetry } from "./retry-policy.ts";
 import { checkTenantLimits } from "./tenant-limits.ts";
@@ -42,7 +42,7 @@ export function readSubscription(
   const message = before === undefined ? given : withStoredSpellings(given, before.stored);
   const checks = fields.within("subscription");
   const { check, duration } = checks;
-  const { description, filter, failureEvents, destination } = message;
+  const { description, failureEvents, destination } = message;
   const ordered = message.ordered || (before === undefined && isFifoQueue(destination));
   if (!ordered && isFifoQueue(destination) && !isFifoQueue(before!.stored.destination))
     check(
@@ -50,10 +50,18 @@ export function readSubscription(
       "This subscription is not ordered, so a FIFO queue would get events out of order. Create a new subscription for that queue.",
     );
   check("description", checkNote(description));
-  if (filter !== before?.stored.filter) checkFilter(filter, "filter", outbound.tenant, fields);
+  const filter =
+    message.filter === before?.stored.filter
+      ? message.filter
+      : readNewFilter(message.filter, "filter", outbound.tenant, fields);
   const expectEveryMs = duration("expect_every", message.expectEvery, EXPECT_EVERY_RANGE) ?? null;
-  if (hasExpect(message) && message.expect!.filter !== before?.stored.expect?.filter)
-    checkFilter(message.expect!.filter, "expect.filter", undefined, fields);
+  const expect =
+    hasExpect(message) && message.expect!.filter !== before?.stored.expect?.filter
+      ? {
+          ...message.expect!,
+          filter: readNewFilter(message.expect!.filter, "expect.filter", undefined, fields),
+        }
+      : message.expect;
   if (destination.case === undefined && !hasExpect(message) && expectEveryMs === null)
     check(
       "destination",
@@ -86,7 +94,7 @@ export function readSubscription(
     return spec;
   };
   if (destination.case === undefined && (hasExpect(message) || expectEveryMs !== null))
-    return { spec: checked(readExpectation(message, checks)) };
+    return { spec: checked(readExpectation({ ...message, expect }, checks)) };
   if (destination.case === undefined || destination.case === "pull") {
     const pull = readPull(destination.value, ofDestination);
     if (pull.coalesce && delayMs > 0)
@@ -110,6 +118,14 @@ function withStoredSpellings(message: Subscription, stored: Subscription): Subsc
   if (message.expect === undefined || stored.expect === undefined) return { ...message, filter };
   const expect = { ...message.expect, filter: spelling(stored.expect.filter, message.expect.filter) };
   return { ...message, filter, expect };
+}
+
+/** The texts of a subscription's filter and, if it expects follow-ups, of theirs. */
+export function filtersOf({
+  filter,
+  destination,
+}: Pick<SubscriptionSpec, "filter" | "destination">): string[] {
+  return destination.kind === "follow-up" ? [filter, destination.filter] : [filter];
 }
 
 /** Returns what is wrong with the `secret` field of a request, which may be empty. */
@@ -149,15 +165,22 @@ export function checkNote(text: string): string | undefined {
   return isValid ? undefined : `Must be text of at most ${MAX_NOTE_BYTES} bytes.`;
 }
 
-function checkFilter(text: string, path: string, tenant: string | undefined, fields: RequestFields): void {
+/** Checks a filter that the subscription does not have yet, and returns the text to save. */
+function readNewFilter(
+  text: string,
+  path: string,
+  tenant: string | undefined,
+  fields: RequestFields,
+): string {
   const field = `subscription.${path}`;
-  const filter = fields.take(readFilter(text, allowedFieldsOf(tenant)), field)?.filter;
-  if (filter !== undefined && hasRelativeTime(filter))
+  const read = fields.take(readFilterToSave(text, allowedFieldsOf(tenant)), field);
+  if (read?.filter !== undefined && hasRelativeTime(read.filter))
     fields.add(
       field,
       "INVALID_FILTER",
       'A subscription cannot use a relative time such as "now-1h". Remove it, or give a date.',
     );
+  return read?.saved ?? text;
 }
 
 function hasRelativeTime(filter: Filter): boolean {

@@ -1,4 +1,5 @@
 import { checkScans } from "#core/filter/cost.ts";
+import { countedConditions } from "#core/filter/lists.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { TENANT_FIELDS } from "#core/filter/field.ts";
 import { type Filter } from "#core/filter/tree.ts";
@@ -58,7 +59,13 @@ export function readTailRequest(request: TailEventsRequest, context: RequestCont
   const { viewer } = context;
   const parsed = fields.take(readFilter(request.filter, viewer.isOperator ? undefined : TENANT_FIELDS));
   if (!viewer.isOperator && parsed?.filter !== undefined)
-    fields.check("filter", checkScans(parsed.filter, MAX_TENANT_SCANS));
+    fields.check(
+      "filter",
+      checkScans(
+        countedConditions(parsed.filter).map(([first]) => first!),
+        MAX_TENANT_SCANS,
+      ),
+    );
   const start = readStart(request.start, context, fields);
   const { onLag } = request;
   if (OnLagSchema.value[onLag] === undefined)

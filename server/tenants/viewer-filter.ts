@@ -1,3 +1,4 @@
+import { printWithoutLists } from "#core/filter/print.ts";
 import { conditionsOf, type FieldName, type Filter } from "#core/filter/tree.ts";
 import { type Result } from "#core/reason.ts";
 import { isKnownScope } from "#core/scope-claims.ts";
@@ -31,13 +32,16 @@ const MAX_BYTES = 1_024;
 export function readViewerFilter(text: string): Result<string> {
   const parsed = readFilter(text, FIELDS);
   if (!parsed.ok) return parsed;
-  const { filter, canonical } = parsed.value;
+  const { filter } = parsed.value;
   if (filter === undefined)
     return invalid(
       `A viewer token needs a filter, such as ext.user = "u-7". For all of a tenant's events, create a tenant token.`,
     );
+  const canonical = printWithoutLists(filter);
   if (conditionsOf(filter).length > MAX_CONDITIONS || Buffer.byteLength(canonical) > MAX_BYTES)
-    return invalid(`Use at most ${MAX_CONDITIONS} conditions and ${MAX_BYTES} bytes.`);
+    return invalid(
+      `Use at most ${MAX_CONDITIONS} conditions and ${MAX_BYTES} bytes. Each value of a list counts as a condition.`,
+    );
   if (!isAllowedForViewers(filter))
     return invalid("Use * only at the end of a value. For the character itself, write \\*.");
   return { ok: true, value: canonical };

@@ -56,6 +56,10 @@ const QUESTIONS: readonly (readonly [filter: string, request: AggregateRequest])
   ["data.v > 0 OR NOT data.country = c1", { groupBy: ["subject", "severity", "data.v"], latest: true }],
   ["", { groupBy: ["30m"], percentileOf: "data.w", distinct: "data.v[*]", orderBy: "p95 desc", limit: 7 }],
   ["", { groupBy: ["week", "data.country"], percentileOf: "data.v", distinct: "source", orderBy: "key" }],
+  [
+    'data.v IN (7, 0.1, "n/a", null) OR type NOT IN (paid, sent)',
+    { groupBy: ["data.country"], sum: "data.v" },
+  ],
   ["type = none", { sum: "data.v" }],
 ];
 

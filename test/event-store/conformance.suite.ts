@@ -9,6 +9,7 @@ import { testIdempotency } from "./idempotency.suite.ts";
 import { testLog } from "./log.suite.ts";
 import { testLookups } from "./lookups.suite.ts";
 import { testPages } from "./pages.suite.ts";
+import { testPayloadTimes } from "./payload-times.suite.ts";
 import { testPayloads } from "./payloads.suite.ts";
 import { testRetention } from "./retention.suite.ts";
 import { testSearches } from "./searches.suite.ts";
@@ -26,6 +27,7 @@ export function testEventStore(subject: StoreUnderTest): void {
     searches: testSearches,
     aggregates: testAggregates,
     payloads: testPayloads,
+    "times in payloads": testPayloadTimes,
     log: testLog,
     types: testTypes,
     erasing: testErasing,

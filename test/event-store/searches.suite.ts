@@ -4,13 +4,15 @@ import { beforeAll, expect, test } from "vitest";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
+import { MAX_LIST_VALUES } from "#core/filter/limits.ts";
+import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { withoutField } from "#core/filter/without-field.ts";
 import { cursorOf, type EventOrder, MAX_BUCKETS } from "#core/store/search.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 import { sketchEvent } from "../support/postgres/fixture.ts";
-import { filters, storedEvents } from "../support/event-store/filter-cases.ts";
+import { filters, lists, storedEvents } from "../support/event-store/filter-cases.ts";
 import { NOW } from "../support/event-store/filter-values.ts";
 import {
   createOracle,
@@ -63,6 +65,31 @@ export function testSearches(subject: StoreUnderTest): void {
     expect(some).toBeGreaterThan(numRuns / 2);
     expect(all).toBeLessThan(numRuns / 4);
   }, 300_000);
+
+  const found = async (filter: Filter | undefined): Promise<readonly bigint[]> =>
+    offsetsOf((await subject.store.page({ ...ALL, filter, size: EVENTS })).events);
+
+  test("a list selects the events that any of its values selects alone", async () => {
+    await fc.assert(
+      fc.property(lists, async (list) => {
+        const any = new Set(conditionsOf(list).flatMap((each) => matching(each)));
+        const expected = offsetsOf(matching(undefined).filter((each) => any.has(each)));
+        expect(offsetsOf(matching(list))).toEqual(expected);
+        expect(await found(list)).toEqual(expected);
+      }),
+      { numRuns: runs(subject, 600) },
+    );
+  }, 120_000);
+
+  test.each(["type", "ext.n", "data.b[*]", "number(data.b[*])"])(
+    "the longest list works on %s",
+    async (field) => {
+      const values = Array.from({ length: MAX_LIST_VALUES }, (_, at) => at).join();
+      const filter = filterOf(`${field} IN (${values})`);
+      expect(matching(filter)).not.toEqual([]);
+      expect(await found(filter)).toEqual(offsetsOf(matching(filter)));
+    },
+  );
 
   test("a page has the first matches after the cursor, and an export has all of them with payloads", async () => {
     const sizes = fc.integer({ min: 1, max: 60 });

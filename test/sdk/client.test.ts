@@ -321,6 +321,15 @@ describe("ensureSubscription", () => {
     },
   );
 
+  test("a list is no difference from its saved form, but another list is", async () => {
+    const created = await client.ensureSubscription(id, { filter: "type IN (a, 'b')" });
+    expect(created.filter).toBe("(type = a OR type = 'b')");
+    expect((await client.ensureSubscription(id, { filter: "type IN (a, 'b')" })).etag).toBe(created.etag);
+    await expect(client.ensureSubscription(id, { filter: "type IN (a, c)" })).rejects.toThrow(
+      "another filter",
+    );
+  });
+
   test("another filter, or a field that cannot change, is an error unless update is set", async () => {
     const { etag } = await client.ensureSubscription(id, { filter });
     const differences: [SubscriptionSettings, string][] = [

@@ -360,7 +360,7 @@ test("eight conditions of a tenant's tail may scan the payload", async () => {
   const { tail } = await createSubscriber(fixture);
   const call = new AbortController();
   const open = (client: typeof tail, length: number) => {
-    const filter = Array.from({ length }, (_, at) => `data.v[*] = ${at}`).join(" OR ");
+    const filter = Array.from({ length }, (_, at) => `data.v${at}[*] IN (1, 2)`).join(" OR ");
     return client.tailEvents({ filter }, { signal: call.signal })[Symbol.asyncIterator]().next();
   };
   expect(await messageOf(open(tail, 9))).toContain("At most 8 conditions may scan");

@@ -5,7 +5,7 @@ import { namesType } from "./named-types.ts";
 
 const MAX_PAGES = 5;
 /** The conditions on the type in a filter that is still being typed, and so cannot be parsed as a whole. */
-const TYPE_CONDITIONS = /(?<![\w.-]|NOT )type\s*=\s*(?:"(?:[^"\\]|\\.)*"|[^\s()]+)/g;
+const TYPE_CONDITIONS = /(?<![\w.-]|NOT )type(?:\s*=\s*(?:"(?:[^"\\]|\\.)*"|[^\s()]+)|\s+IN\s*\([^()]*\))/g;
 
 /**
  * The payload fields to suggest in a filter: those of the types that it names, or else of all described types. Resolves

@@ -15,6 +15,7 @@ const FIELDS: readonly Completion[] = [
   { label: "id", apply: "id = ", detail: "The event ID" },
   { label: "data.", detail: "A path in the payload" },
   { label: "number(data.", detail: "A number, even if sent as a string" },
+  { label: "timestamp(data.", detail: "A time in the payload" },
   { label: "ext.", detail: "An extension attribute" },
   { label: "time", apply: "time >= ", detail: "When it happened" },
   { label: "receive_time", apply: "receive_time >= ", detail: "When Weir accepted it" },
@@ -24,6 +25,7 @@ const FIELDS: readonly Completion[] = [
     boost: -1,
   })),
   ...["AND", "OR", "NOT"].map((label) => ({ label, apply: `${label} `, boost: -2 })),
+  { label: "IN", apply: "IN (", detail: "One of several values", boost: -2 },
 ];
 
 const TIMES = ["now-15m", "now-1h", "now-1d", "now-1w"];
@@ -31,24 +33,30 @@ const FIXED_VALUES = new Map([
   ["severity", ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"]],
   ["time", TIMES],
   ["receive_time", TIMES],
+  ["timestamp", TIMES],
 ]);
 
-/** Completes a field name, or after an operator one of the field's frequent values. Payload fields come from schemas. */
+// Each matches the text before the cursor. Its groups are the field, the value's opening quote and the value so far.
+const AFTER_OPERATOR = /(\w[\w.[\]*-]*)(?:\([^()]*\))?\s*(?:!=|<=|>=|[=<>:])\s*("?)([^\s"()]*)$/;
+const IN_LIST =
+  /(\w[\w.[\]*-]*)\s+(?:NOT\s+)?IN\s*\((?:\s*(?:"(?:[^"\\]|\\.)*"|[^\s"(),]+)\s*,)*\s*("?)([^\s"(),]*)$/;
+
+/** Completes a field name, or after an operator or in a list one of the field's frequent values. Payload fields come from schemas. */
 export async function complete(
   context: CompletionContext,
   facets: readonly Facet[],
 ): Promise<CompletionResult | null> {
   const before = context.state.sliceDoc(0, context.pos);
-  const [, field, opening = "", typed = ""] =
-    /(\w[\w.[\]*-]*)\s*(?:!=|<=|>=|[=<>:])\s*("?)([^\s"()]*)$/.exec(before) ?? [];
+  const inList = IN_LIST.exec(before);
+  const [, field, opening = "", typed = ""] = inList ?? AFTER_OPERATOR.exec(before) ?? [];
   const word = /\w[\w.[\]*-]*$/.exec(before)?.[0] ?? "";
   const described = (field ?? word).startsWith("data.")
     ? await suggestFields(context.state.doc.toString())
     : [];
   if (field !== undefined) {
-    const options = valuesOf(field, facets, described).filter(({ label }) =>
-      label.toLowerCase().includes(typed.toLowerCase()),
-    );
+    const options = valuesOf(field, facets, described)
+      .filter(({ label }) => label.toLowerCase().includes(typed.toLowerCase()))
+      .map((each) => (inList === null ? { ...each, apply: `${each.apply} ` } : each));
     const hasClosing = opening !== "" && context.state.sliceDoc(context.pos, context.pos + 1) === '"';
     return {
       from: context.pos - typed.length - opening.length,
@@ -66,13 +74,17 @@ export async function complete(
   return { from: context.pos - word.length, options: paths.length > 0 ? paths : [...FIELDS, ...extensions] };
 }
 
-function valuesOf(field: string, facets: readonly Facet[], described: readonly SchemaField[]): Completion[] {
+function valuesOf(
+  field: string,
+  facets: readonly Facet[],
+  described: readonly SchemaField[],
+): (Completion & { readonly apply: string })[] {
   const fixed = FIXED_VALUES.get(field) ?? described.find(({ path }) => path === field)?.values;
-  if (fixed !== undefined) return fixed.map((label) => ({ label, apply: `${label} ` }));
+  if (fixed !== undefined) return fixed.map((label) => ({ label, apply: label }));
   const values = facets.find((facet) => facet.field === field)?.values ?? [];
   return values.map(({ value, count }) => ({
     label: value,
-    apply: `${quote(value)} `,
+    apply: quote(value),
     detail: formatCompact(count),
   }));
 }

@@ -10,6 +10,7 @@ import {
   withoutCondition,
   withTenant,
 } from "./conditions.ts";
+import { FILTER_SYNTAX } from "./syntax.ts";
 
 test("a value with quotes and wildcards stays one literal value", () => {
   expect(equals("subject", 'a" OR type = "*')).toBe(String.raw`subject = "a\" OR type = \"\*"`);
@@ -33,6 +34,13 @@ test("a problem covers the token that caused it", () => {
   expect(problemsOf("tags:eu typ = x")).toEqual([
     { from: 8, to: 11, message: 'Unknown field "typ". Did you mean type?' },
   ]);
+});
+
+test("lists and functions are highlighted", () => {
+  const tokens = [..."type NOT IN (a) timestamp(data.at) > now".matchAll(FILTER_SYNTAX)];
+  const texts = (group: string): string[] => tokens.flatMap(({ groups }) => groups![group] ?? []);
+  expect(texts("keyword")).toEqual(["NOT", "IN", "timestamp"]);
+  expect(texts("field")).toEqual(["type", "data.at"]);
 });
 
 test("a tenant is offered only the fields that it may use", () => {

@@ -27,11 +27,11 @@ export function cheapestFirst(filters: readonly Filter[]): readonly Filter[] {
 }
 
 /**
- * Returns why a filter has too many conditions that scan the payload, or undefined if it does not. The payload is parsed
+ * Returns why too many of a filter's conditions scan the payload, or undefined if they do not. The payload is parsed
  * once for all conditions, and after that only these take time in proportion to its size.
  */
-export function checkScans(filter: Filter, limit: number): string | undefined {
-  return conditionsOf(filter).filter(isScan).length > limit
+export function checkScans(conditions: readonly Condition[], limit: number): string | undefined {
+  return conditions.filter(isScan).length > limit
     ? `At most ${limit} conditions may scan the payload: with [*], with a pattern such as "*text*", or by searching for text other than one word.`
     : undefined;
 }

@@ -1,13 +1,16 @@
+import { parseTimestamp, toMicros } from "../encoding/timestamp.ts";
 import { INCOMPLETE_TERM } from "../search/terms.ts";
 import { isVisible } from "../tenants/visibility.ts";
 import { cheapestFirst } from "./cost.ts";
 import { decimalOf } from "./decimal.ts";
 import { type ExaminedEvent, type JsonNode } from "./examine.ts";
 import { fullTextOf } from "./full-text.ts";
-import { SATISFIES, nodeTest, numberOf, someAt } from "./nodes.ts";
+import { asList, groupLists, type List } from "./lists.ts";
+import { SATISFIES, listTest, nodeTest, numberOf, someAt } from "./nodes.ts";
 import { createFinder, createGlob } from "./strings.ts";
 import { microsOf } from "./time-bounds.ts";
 import {
+  isTimestampComparison,
   type Comparison,
   type Condition,
   type DataField,
@@ -18,6 +21,7 @@ import {
   type Operator,
   type StringField,
   type TimeField,
+  type TimestampComparison,
 } from "./tree.ts";
 
 /** Tests whether an event matches. Relative times are resolved against `now`, in milliseconds since 1970. */
@@ -35,7 +39,9 @@ export function createEvaluator(filter: Filter | undefined): Evaluator {
       return (event, now) => all.every((matches) => matches(event, now));
     }
     case "or": {
-      const all = cheapestFirst(filter.of).map(createEvaluator);
+      const list = asList(filter);
+      if (list !== undefined) return listEvaluator(list);
+      const all = cheapestFirst(groupLists(filter.of)).map(createEvaluator);
       return (event, now) => all.some((matches) => matches(event, now));
     }
     case "not": {
@@ -60,12 +66,39 @@ function conditionEvaluator(condition: Condition): Evaluator {
     case "glob":
       return globEvaluator(condition);
     case "compare":
-      return comparisonEvaluator(condition);
-    case "numeric": {
-      const test = nodeTest(condition.op, condition.value);
-      return dataEvaluator(condition.field, (node) => test(typeof node === "string" ? numberOf(node) : node));
-    }
+      return isTimestampComparison(condition)
+        ? timestampEvaluator(condition)
+        : comparisonEvaluator(condition);
+    case "numeric":
+      return numericEvaluator(condition.field, nodeTest(condition.op, condition.value));
   }
+}
+
+type NodeTest = (node: JsonNode | undefined) => boolean;
+
+function listEvaluator({ of }: List): Evaluator {
+  const [first] = of;
+  const test = listTest(of.map(({ value }) => value));
+  if (first.kind === "numeric") return numericEvaluator(first.field, test);
+  const readsNumbers = of.some(({ value }) => value.kind === "number");
+  return fieldEvaluator(first.field, test, readsNumbers);
+}
+
+function numericEvaluator(field: DataField, test: NodeTest): Evaluator {
+  return dataEvaluator(field, (node) => test(typeof node === "string" ? numberOf(node) : node));
+}
+
+function timestampEvaluator({ field, op, value }: TimestampComparison): Evaluator {
+  const satisfies = SATISFIES[op];
+  return (event, now) => {
+    const root = event.json();
+    if (root === undefined) return false;
+    const operand = microsOf(value, Math.floor(now));
+    return someAt(root, field.path, 0, (node) => {
+      const time = typeof node === "string" ? parseTimestamp(node) : undefined;
+      return time !== undefined && satisfies(Number(toMicros(time) - operand));
+    });
+  };
 }
 
 function textEvaluator(text: string): Evaluator {
@@ -123,13 +156,19 @@ export function textOf(
 function comparisonEvaluator({ field, op, value }: Comparison): Evaluator {
   if (field.kind === "time") return timeEvaluator(field, op, value);
   if (field.kind === "severity") return severityEvaluator(op, value);
-  const test = nodeTest(op, value);
+  return fieldEvaluator(field, nodeTest(op, value), value.kind === "number");
+}
+
+/** @param readsNumbers whether the test can pass a number, as which an extension must then be read too. */
+function fieldEvaluator(field: Field, test: NodeTest, readsNumbers: boolean): Evaluator {
   switch (field.kind) {
     case "string":
       return (event) => test(textOf(event, field));
     case "extension":
-      if (value.kind !== "number") return (event) => test(textOf(event, field));
-      return (event) => test(numberOf(textOf(event, field)));
+      return (event) => {
+        const text = textOf(event, field);
+        return test(text) || (readsNumbers && test(numberOf(text)));
+      };
     case "data":
       return dataEvaluator(field, test);
     case "position":
@@ -137,6 +176,9 @@ function comparisonEvaluator({ field, op, value }: Comparison): Evaluator {
       return (event) => test(decimalOf(String(event.stored.position.offset)));
     case "tags":
       return (event) => event.tags().some(test);
+    case "time":
+    case "severity":
+      return () => false;
   }
 }
 

@@ -31,6 +31,29 @@ export function nodeTest(op: Operator, value: Comparison["value"]): (node: JsonN
   }
 }
 
+/** Builds a test for whether a node equals one of the values. Its time does not depend on their number. */
+export function listTest(values: readonly Comparison["value"][]): (node: JsonNode | undefined) => boolean {
+  const scalars = new Set<JsonNode | undefined>();
+  const decimals = new Set<string>();
+  for (const value of values) {
+    if (value.kind === "string") scalars.add(value.text);
+    else if (value.kind === "constant") scalars.add(value.value);
+    else if (value.kind === "number") {
+      decimals.add(keyOf(decimalOf(value.decimal)!));
+      const double = Number(value.decimal);
+      if (numberTest("=", value)(double)) scalars.add(double);
+    }
+  }
+  return (node) =>
+    typeof node === "object" && node !== null
+      ? isDecimal(node) && decimals.has(keyOf(node))
+      : scalars.has(node);
+}
+
+function keyOf({ isNegative, digits, exponent }: Decimal): string {
+  return `${isNegative ? "-" : ""}${digits}e${exponent}`;
+}
+
 /** Builds a test for `node op number` that is exact. */
 function numberTest(op: Operator, { decimal }: NumberValue): (node: JsonNode | undefined) => boolean {
   const exact = decimalOf(decimal);

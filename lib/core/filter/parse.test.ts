@@ -2,7 +2,8 @@ import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { ANY_ELEMENT } from "../search/terms.ts";
-import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES, parseFilter, parseStoredFilter } from "./parse.ts";
+import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES } from "./limits.ts";
+import { parseFilter, parseStoredFilter } from "./parse.ts";
 
 /** The errors in a filter, each as "position: description". */
 function errorsOf(text: string): string[] {
@@ -146,7 +147,7 @@ describe("an invalid filter is reported with the error's position", () => {
     ["type = = x", "7: Missing value after the operator."],
     [
       "type = (a OR b) c",
-      "7: Missing value after the operator. Value lists are not supported; write a = x OR a = y.",
+      "7: Missing value after the operator. For a list of values, write FIELD IN (a, b).",
     ],
     ["data.a[0]", "9: Missing operator after the field."],
     [
@@ -178,8 +179,8 @@ describe("an invalid filter is reported with the error's position", () => {
       '9: "-.5" is not a valid JSON number. Quote it to compare it as a string. Did you mean -0.5?',
     ],
     [
-      "data.at >= now-1h",
-      '11: Relative times such as "now-1h" only work with time and receive_time. Use a timestamp in the format that the events use, such as "2026-11-01T09:30:00Z".',
+      "ext.due >= now-1h",
+      '11: Relative times such as "now-1h" only work with time, receive_time and timestamp(data.PATH). Use a timestamp in the format that the events use, such as "2026-11-01T09:30:00Z".',
     ],
     ["severity > warning", '11: Unknown severity "warning". Did you mean WARN?'],
     ["severity = 25", '11: Unknown severity "25".'],
@@ -206,7 +207,7 @@ describe("an invalid filter is reported with the error's position", () => {
     ["number(data.a) = null", '17: A comparison with number() takes a number, not "null".'],
     [
       "type(x)",
-      "4: The only function is number(data.PATH). To start a group, put a space before the parenthesis.",
+      "4: The only functions are number(data.PATH) and timestamp(data.PATH). To start a group, put a space before the parenthesis.",
     ],
     ['"a""b"', String.raw`3: Unexpected "\"b\"". Put text with special characters in quotes.`],
   ])("%s", (text, error) => {

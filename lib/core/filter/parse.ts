@@ -1,11 +1,12 @@
 import { quote } from "../violations.ts";
 import { type Result } from "../reason.ts";
 import { utf8Length } from "../encoding/utf8.ts";
-import { type ConditionParts, filterOf, numericFilterOf } from "./syntax/condition.ts";
+import { isAtCall, isAtList, takeCall, takeCondition } from "./syntax/comparison.ts";
 import { joinFilters } from "./conjuncts.ts";
-import { takeField } from "./field.ts";
+import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES, MAX_LIST_VALUES } from "./limits.ts";
+import { countedConditions } from "./lists.ts";
 import { reportForeignWord } from "./syntax/foreign-syntax.ts";
-import { OPERATORS, takeOperator, takeValue } from "./syntax/operand.ts";
+import { takeOperator, takeValue } from "./syntax/operand.ts";
 import { printFilter } from "./print.ts";
 import {
   createScanner,
@@ -19,12 +20,6 @@ import {
 } from "./syntax/scanner.ts";
 import { conditionsOf, type Filter } from "./tree.ts";
 
-/** The size limit of a filter in UTF-8 bytes. It applies to the text as written and to its canonical form. */
-export const MAX_FILTER_BYTES = 4_096;
-/** The depth limit for the filter tree (a single condition has depth 1) and for nested parentheses. */
-export const MAX_DEPTH = 16;
-/** The limit on conditions in a filter. `data.PATH:VALUE` counts as two. */
-export const MAX_CONDITIONS = 64;
 /** An error travels in gRPC's headers, so it cannot quote a long filter twice. */
 const MAX_READING_BYTES = 500;
 const READINGS = " Write either ";
@@ -55,11 +50,18 @@ export function parseFilter(text: string, allowedFields?: readonly string[]): Re
 }
 
 /**
- * Parses a filter that `parseFilter` accepted when it was stored. It skips the checks for other query languages, and OR
- * binds tighter than AND, so that a stored filter stays valid and keeps its meaning.
+ * Parses a filter that `parseFilter` accepted when it was stored. It skips the checks for other query languages and for
+ * timestamps compared as text, IN is a word, and OR binds tighter than AND, so that a stored filter stays valid and keeps
+ * its meaning. `toSavedText` gives the text to store.
  */
 export function parseStoredFilter(text: string): Result<Filter | undefined> {
   return parse(createScanner(text, undefined, true));
+}
+
+/** Parses a text that may be either a user's new filter or a stored one. */
+export function parseNewOrStoredFilter(text: string): Result<Filter | undefined> {
+  const parsed = parseFilter(text);
+  return parsed.ok ? parsed : parseStoredFilter(text);
 }
 
 /** Removes the readings of an ambiguous filter from the description of its error, because they quote the whole filter. */
@@ -89,8 +91,12 @@ function reportTooLarge(scanner: Scanner, what: string, actual: number, limit: n
 }
 
 function checkSize(scanner: Scanner, filter: Filter): void {
-  const conditions = conditionsOf(filter).length;
+  const counted = countedConditions(filter);
+  const conditions = scanner.isStored ? conditionsOf(filter).length : counted.length;
+  const values = counted.filter((each) => each.length > 1).flat().length;
   const depth = depthOf(filter);
+  if (values > MAX_LIST_VALUES && !scanner.isStored)
+    reportTooLarge(scanner, `The filter's lists have ${values} values`, values, MAX_LIST_VALUES, "values");
   if (conditions > MAX_CONDITIONS)
     reportTooLarge(
       scanner,
@@ -218,7 +224,7 @@ function takeSimple(scanner: Scanner, depth: number, isNegated: boolean): Filter
   const first = scanner.text[position] ?? "";
   if (first === "(") return takeGroup(scanner, depth);
   if (first === '"' || first === "'") return takePhrase(scanner);
-  if (peek(scanner, NUMBER_CALL) !== undefined) return takeNumericCondition(scanner);
+  if (isAtCall(scanner)) return takeCall(scanner);
   const word = peek(scanner, WORD);
   if (word === undefined || /^-+$/.test(word)) {
     const stray = take(scanner, STRAY) ?? "";
@@ -227,6 +233,7 @@ function takeSimple(scanner: Scanner, depth: number, isNegated: boolean): Filter
   }
   scanner.at += word.length;
   const isField =
+    isAtList(scanner) ||
     peek(scanner, /\[|\s*(?:[=<>:~]|!=)/y) !== undefined ||
     (word.endsWith(".") && peek(scanner, /["']/y) !== undefined);
   if (!isField)
@@ -239,8 +246,6 @@ function takeSimple(scanner: Scanner, depth: number, isNegated: boolean): Filter
 
 /** A bare word, or a field name including its dots. */
 const WORD = /(?:[^\s()"'=<>!:,[\]\\&|~]|&(?!&)|\|(?!\|))+/y;
-/** With a space before the parenthesis, it is the word "number" and a group. */
-const NUMBER_CALL = /number\(\s*/y;
 const STRAY = /[-=<>!:~]+|[^]/y;
 
 function takeGroup(scanner: Scanner, depth: number): Filter | undefined {
@@ -303,41 +308,6 @@ function textFilter(scanner: Scanner, { position, runs }: Literal): Filter | und
   return undefined;
 }
 
-function takeCondition(scanner: Scanner): Filter | undefined {
-  const position = scanner.at;
-  const field = takeField(scanner);
-  const rest = takeOperatorAndValue(scanner);
-  return rest && field && filterOf(scanner, { position, field, ...rest });
-}
-
-function takeNumericCondition(scanner: Scanner): Filter | undefined {
-  const position = scanner.at;
-  take(scanner, NUMBER_CALL);
-  const isPath = peek(scanner, /data\b/y) !== undefined;
-  const field = isPath ? takeField(scanner) : undefined;
-  if (!isPath || take(scanner, /\s*\)/y) === undefined) {
-    scanner.report(scanner.at, "number() takes one path in the payload, as in number(data.amount) > 100.", {
-      expected: isPath ? ")" : "data.PATH",
-    });
-    // Skip the rest of the argument, so that it does not cause a second error.
-    take(scanner, /[^)=<>!]*\)?/y);
-  }
-  const rest = takeOperatorAndValue(scanner);
-  return rest && field?.kind === "data" ? numericFilterOf(scanner, { position, field, ...rest }) : undefined;
-}
-
-function takeOperatorAndValue(scanner: Scanner): Pick<ConditionParts, "op" | "value"> | undefined {
-  skipSpace(scanner);
-  const missing = scanner.at;
-  const op = takeOperator(scanner);
-  if (op === undefined) {
-    scanner.report(missing, "Missing operator after the field.", { expected: OPERATORS });
-    return undefined;
-  }
-  const value = takeValue(scanner);
-  return value && { op, value };
-}
-
 /** A condition must be followed by a space, a closing parenthesis or the end. Reports and skips anything else. */
 function checkEndOfTerm(scanner: Scanner): void {
   const position = scanner.at;
@@ -346,7 +316,7 @@ function checkEndOfTerm(scanner: Scanner): void {
   if (rest === undefined) return;
   const isCall = rest.startsWith("(");
   const description = isCall
-    ? "The only function is number(data.PATH). To start a group, put a space before the parenthesis."
+    ? "The only functions are number(data.PATH) and timestamp(data.PATH). To start a group, put a space before the parenthesis."
     : `Unexpected ${quote(rest)}. Put text with special characters in quotes.`;
   scanner.report(position, description, {
     expected: "a space, a closing parenthesis or the end of the filter",

@@ -4,7 +4,8 @@ import { expect, test } from "vitest";
 import { ANY_ELEMENT } from "../search/terms.ts";
 import { utf8Length } from "../encoding/utf8.ts";
 import { decimalOf, plainLength, toPlain } from "./decimal.ts";
-import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES, parseFilter } from "./parse.ts";
+import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES } from "./limits.ts";
+import { parseFilter } from "./parse.ts";
 import { printFilter } from "./print.ts";
 import { TIME_UNITS } from "./time-units.ts";
 import { type Condition, type Field, type Filter, type NumberValue } from "./tree.ts";
@@ -96,7 +97,7 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
     op,
     value: number,
   }) as fc.Arbitrary<Condition>,
-  compare(fields.time, time),
+  compare(fc.oneof(fields.time, fields.data), time),
   compare(fields.severity, severity),
   compare(fields.tags, string, fc.constant("=")),
   fc.record({
@@ -191,6 +192,10 @@ test.each([
   ["-tags:a* -tags:b", 'NOT tags:"a*" AND NOT tags:"b"'],
   ["-data.x:* data.y != 1.0", "NOT data.x:* AND data.y != 1"],
   ["-number( data.x )=1e2 -number(data.y[*])<1", "number(data.x) != 100 AND NOT number(data.y[*]) < 1"],
+  [
+    "-timestamp( data.x )=2026-11-01T10:30:00+01:00 timestamp(data.y[*])<now-60m",
+    'timestamp(data.x) != "2026-11-01T09:30:00Z" AND timestamp(data.y[*]) < now-1h',
+  ],
   ["number (data.x > 1)", '"number" AND data.x > 1'],
   ["NOT data.x > 1", "NOT data.x > 1"],
   ["data.x:a", 'data.x = "a" OR data.x[*] = "a"'],

@@ -1,31 +1,48 @@
 import { SEVERITY_NAMES } from "../search/severity.ts";
 import { ANY_ELEMENT } from "../search/terms.ts";
 import { floorMicros, timestampFrom } from "../encoding/timestamp.ts";
+import { utf8Length } from "../encoding/utf8.ts";
+import { MAX_FILTER_BYTES } from "./limits.ts";
+import { asList, groupLists } from "./lists.ts";
 import { quoted } from "./quote.ts";
 import { TIME_UNITS } from "./time-units.ts";
-import { type Comparison, type Condition, type Field, type Filter, type Segment } from "./tree.ts";
+import {
+  isTimestampComparison,
+  type Comparison,
+  type Condition,
+  type Field,
+  type Filter,
+  type Segment,
+} from "./tree.ts";
 
 /**
  * Returns a filter's canonical text, or "" for no filter. Equal trees print the same, and `parseFilter` turns the text
- * back into the tree.
+ * back into the tree. It has lists with IN only if it would be too long without them.
  */
 export function printFilter(filter: Filter | undefined): string {
-  return filter === undefined ? "" : printed(filter);
+  if (filter === undefined) return "";
+  const text = printWithoutLists(filter);
+  return utf8Length(text) <= MAX_FILTER_BYTES ? text : printed(filter, true);
 }
 
-function printed(filter: Filter): string {
+/** Like {@link printFilter}, but never with IN, however long that makes the text. */
+export function printWithoutLists(filter: Filter): string {
+  return printed(filter, false);
+}
+
+function printed(filter: Filter, usesLists: boolean): string {
+  const inside = (each: Filter): string => printedInside(each, usesLists);
   switch (filter.kind) {
     case "and":
-      return filter.of.map(printedInside).join(" AND ");
+      return filter.of.map(inside).join(" AND ");
     case "or":
-      return filter.of.map(printedInside).join(" OR ");
+      return (usesLists ? groupLists(filter.of) : filter.of).map(inside).join(" OR ");
     case "not": {
       const { of } = filter;
-      if (of.kind === "numeric" && of.op === "=")
-        return `number(${printedField(of.field)}) != ${printedValue(of)}`;
-      const isEquality = of.kind === "glob" || (of.kind === "compare" && of.op === "=");
-      if (isEquality && of.field.kind !== "tags") return `${printedField(of.field)} != ${printedValue(of)}`;
-      return `NOT ${printedInside(of)}`;
+      const isEquality =
+        of.kind === "glob" || ((of.kind === "compare" || of.kind === "numeric") && of.op === "=");
+      if (isEquality && of.field.kind !== "tags") return `${printedSubject(of)} != ${printedValue(of)}`;
+      return `NOT ${inside(of)}`;
     }
     case "visible":
     case "erased":
@@ -36,21 +53,11 @@ function printed(filter: Filter): string {
 }
 
 /** AND and OR cannot be mixed without parentheses. */
-function printedInside(filter: Filter): string {
-  switch (filter.kind) {
-    case "and":
-    case "or":
-      return `(${printed(filter)})`;
-    case "not":
-    case "visible":
-    case "erased":
-    case "compare":
-    case "glob":
-    case "numeric":
-    case "present":
-    case "text":
-      return printed(filter);
-  }
+function printedInside(filter: Filter, usesLists: boolean): string {
+  const list = usesLists ? asList(filter) : undefined;
+  if (list !== undefined) return `${printedSubject(list.of[0])} IN (${list.of.map(printedValue).join(",")})`;
+  const text = printed(filter, usesLists);
+  return filter.kind === "and" || filter.kind === "or" ? `(${text})` : text;
 }
 
 function printedCondition(condition: Condition): string {
@@ -60,14 +67,20 @@ function printedCondition(condition: Condition): string {
     case "present":
       return `${printedField(condition.field)}:*`;
     case "numeric":
-      return `number(${printedField(condition.field)}) ${condition.op} ${printedValue(condition)}`;
     case "glob":
     case "compare": {
       const value = printedValue(condition);
       if (condition.field.kind === "tags") return `tags:${value}`;
-      return `${printedField(condition.field)} ${condition.kind === "glob" ? "=" : condition.op} ${value}`;
+      return `${printedSubject(condition)} ${condition.kind === "glob" ? "=" : condition.op} ${value}`;
     }
   }
+}
+
+/** The field of a condition, inside its function if it has one. */
+function printedSubject(condition: Exclude<Condition, { kind: "text" }>): string {
+  const field = printedField(condition.field);
+  if (condition.kind === "numeric") return `number(${field})`;
+  return isTimestampComparison(condition) ? `timestamp(${field})` : field;
 }
 
 /** Prints a field in filter syntax, such as `data.lines[*].sku`. */

@@ -2,7 +2,7 @@ import { type ANY_ELEMENT } from "../search/terms.ts";
 
 // The filter syntax tree. It is parsed from text, printed in canonical form, evaluated in memory and compiled to SQL.
 // The logic is two-valued: a comparison with a missing value or a value of another type is false, and `not` inverts
-// that. `a != b` is `not (a = b)`.
+// that. `a != b` is `not (a = b)`, and `a IN (b, c)` is `a = b or a = c`.
 
 /** A filter; see docs/reference/filter.md for the language. If a filter is optional, undefined matches all events. */
 export type Filter =
@@ -50,6 +50,7 @@ export type Comparison =
       readonly value: StringValue | NumberValue;
     }
   | { readonly kind: "compare"; readonly field: DataField; readonly op: "="; readonly value: ConstantValue }
+  | TimestampComparison
   | { readonly kind: "compare"; readonly field: TimeField; readonly op: Operator; readonly value: TimeValue }
   | {
       readonly kind: "compare";
@@ -69,6 +70,14 @@ export type Comparison =
       /** True if any tag is equal. */ readonly op: "=";
       readonly value: StringValue;
     };
+
+/** `timestamp(data.PATH) op value`. It reads a string in RFC 3339 as an instant, to the microsecond. */
+export interface TimestampComparison {
+  readonly kind: "compare";
+  readonly field: DataField;
+  readonly op: Operator;
+  readonly value: TimeValue;
+}
 
 /** `number(data.PATH) op value`. It reads a JSON number, or a string that would count as a number in an extension. */
 export interface NumericComparison {
@@ -196,6 +205,12 @@ export interface SeverityValue {
   readonly kind: "severity";
   readonly low: number;
   readonly high: number;
+}
+
+/** Whether a filter is a single comparison with `timestamp()`. */
+export function isTimestampComparison(filter: Filter): filter is TimestampComparison {
+  if (filter.kind !== "compare" || filter.field.kind !== "data") return false;
+  return filter.value.kind === "time" || filter.value.kind === "now";
 }
 
 /** A filter's conditions, from left to right. `skipNegated` leaves out those that are inside a `not`. */

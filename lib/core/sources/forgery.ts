@@ -1,4 +1,4 @@
-import { parseStoredFilter } from "../filter/parse.ts";
+import { parseNewOrStoredFilter } from "../filter/parse.ts";
 import { conditionsOf, type Filter } from "../filter/tree.ts";
 import { isFromSource, SOURCE_PREFIX, sourceIdIn } from "./name.ts";
 
@@ -25,7 +25,7 @@ export function createForgeryTest(
 }
 
 function namesPrincipal(filter: string, principal: string | undefined): boolean {
-  const parsed = parseStoredFilter(filter);
+  const parsed = parseNewOrStoredFilter(filter);
   const conditions = parsed.ok && parsed.value ? conditionsOf(parsed.value, { skipNegated: true }) : [];
   return principal !== undefined && conditions.map(principalRequiredBy).includes(principal);
 }

@@ -1,9 +1,10 @@
+import { parseTimestamp } from "../encoding/timestamp.ts";
 import { type Decimal, isDecimal, plainLength, toPlain } from "../filter/decimal.ts";
 import { textOf } from "../filter/evaluate.ts";
 import { type ExaminedEvent, type JsonNode } from "../filter/examine.ts";
 import { numberOf, someAt } from "../filter/nodes.ts";
 import { printedField, printFilter } from "../filter/print.ts";
-import { type Condition, type DataField, type Text } from "../filter/tree.ts";
+import { isTimestampComparison, type Condition, type DataField, type Text } from "../filter/tree.ts";
 import { type Requirement, toFilter } from "./mismatch.ts";
 
 type FieldCondition = Exclude<Condition, Text>;
@@ -140,6 +141,7 @@ export function kindWantedBy(condition: FieldCondition): string | undefined {
       return "a number";
     case "compare":
       if (condition.value.kind === "string") return "text";
+      if (condition.value.kind === "time" || condition.value.kind === "now") return "an RFC 3339 timestamp";
       if (condition.value.kind === "constant") return kindOf(condition.value.value);
       return condition.value.kind === "number" ? "a number" : undefined;
   }
@@ -148,6 +150,8 @@ export function kindWantedBy(condition: FieldCondition): string | undefined {
 /** Whether a value is of a type that a condition can read, whether or not it meets the condition. */
 export function isOfWantedKind(condition: FieldCondition, value: JsonNode): boolean {
   if (condition.kind === "numeric" && typeof value === "string") return numberOf(value) !== undefined;
+  if (isTimestampComparison(condition))
+    return typeof value === "string" && parseTimestamp(value) !== undefined;
   return condition.kind === "present" || kindOf(value) === kindWantedBy(condition);
 }
 

@@ -1,5 +1,5 @@
 import { mayMatch } from "#core/filter/may-match.ts";
-import { parseStoredFilter } from "#core/filter/parse.ts";
+import { parseNewOrStoredFilter } from "#core/filter/parse.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { namedIn } from "./unknown-types.ts";
 
@@ -12,7 +12,7 @@ export function mayMatchType(
   type: string,
   sources: readonly PossibleSource[] = [{ except: [] }],
 ): boolean {
-  const parsed = parseStoredFilter(filter);
+  const parsed = parseNewOrStoredFilter(filter);
   const tree = parsed.ok ? parsed.value : undefined;
   return sources.some((source) => mayMatch(tree, (condition) => resultOf(condition, type, source)));
 }

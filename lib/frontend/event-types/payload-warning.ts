@@ -2,7 +2,7 @@ import { type Client } from "@connectrpc/connect";
 
 import { costOf } from "#core/filter/cost.ts";
 import { type JsonNode } from "#core/filter/examine.ts";
-import { parseStoredFilter } from "#core/filter/parse.ts";
+import { parseNewOrStoredFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { quoteFilterValue } from "#core/filter/quote.ts";
 import { and } from "#core/filter/text.ts";
@@ -31,7 +31,7 @@ export async function findPayloadWarning(
   { tenant, signal }: { readonly tenant: string | undefined; readonly signal: AbortSignal },
   samples: Samples = new Map(),
 ): Promise<string | undefined> {
-  const parsed = parseStoredFilter(text);
+  const parsed = parseNewOrStoredFilter(text);
   if (!parsed.ok || parsed.value === undefined || costOf(parsed.value) === 0) return undefined;
   const ofTenant = tenant === undefined ? "" : `ext.tenant = ${quoteFilterValue(tenant)}`;
   const filter = and(printFilter(withoutPayload(parsed.value, false)), ofTenant, "time >= now-7d");

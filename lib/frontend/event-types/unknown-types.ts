@@ -1,4 +1,4 @@
-import { parseStoredFilter } from "#core/filter/parse.ts";
+import { parseNewOrStoredFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { createGlob } from "#core/filter/strings.ts";
 import { conditionsOf, type Filter } from "#core/filter/tree.ts";
@@ -27,7 +27,7 @@ const MAX_PAGES = 5;
 
 /** The types that a filter asks for or excludes, each once. An invalid filter has none. */
 export function typesNamedIn(filter: string): readonly NamedType[] {
-  const parsed = parseStoredFilter(filter);
+  const parsed = parseNewOrStoredFilter(filter);
   const all = parsed.ok && parsed.value !== undefined ? namedIn(parsed.value, "type") : [];
   return [...new Map(all.map((each) => [each.text, each])).values()].filter(({ part }) => part !== "");
 }

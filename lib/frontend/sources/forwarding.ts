@@ -1,5 +1,5 @@
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
-import { parseStoredFilter } from "#core/filter/parse.ts";
+import { parseNewOrStoredFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { and } from "#core/filter/text.ts";
 import { PROVIDER_NAMES, PROVIDERS } from "#core/signatures/providers.ts";
@@ -80,7 +80,7 @@ export function restrictToSource(filter: string, sourceName: string): string {
 
 /** The name of the source whose events are the only ones that a filter can match, if it has such a condition. */
 export function sourceRequiredBy(filter: string): string | undefined {
-  const parsed = parseStoredFilter(filter);
+  const parsed = parseNewOrStoredFilter(filter);
   return (parsed.ok && parsed.value ? conjunctsOf(parsed.value) : [])
     .map(principalRequiredBy)
     .find((principal) => principal?.startsWith(SOURCE_PREFIX));

@@ -1,4 +1,4 @@
-import { parseStoredFilter } from "#core/filter/parse.ts";
+import { parseNewOrStoredFilter } from "#core/filter/parse.ts";
 import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { PROVIDER_NAMES } from "#core/signatures/providers.ts";
 import { inboundOf, NO_ID } from "#core/sources/locations.ts";
@@ -15,7 +15,7 @@ export async function orderingWarnings(
   filter: string,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const parsed = parseStoredFilter(filter);
+  const parsed = parseNewOrStoredFilter(filter);
   const warnings: string[] = [];
   for (const name of new Set(parsed.ok && parsed.value ? sourcesNamedIn(parsed.value) : [])) {
     const found = await sources.getSource({ name }, { signal }).catch(() => undefined);

@@ -36,7 +36,7 @@ export interface CompileOptions {
  */
 export function compileFilter(filter: Filter, options: CompileOptions): string {
   if ((filter.kind === "and" || filter.kind === "or") && isOnData(filter))
-    return compileData(filter, options.parameters);
+    return compileData(filter, options.parameters, options.now);
   switch (filter.kind) {
     case "and":
       return `(${partsOf(filter.kind, filter.of)
@@ -81,11 +81,11 @@ function compileCondition(condition: Condition, options: CompileOptions): string
     case "compare":
       return compileComparison(condition, options);
     case "numeric":
-      return compileData(condition, options.parameters);
+      return compileData(condition, options.parameters, options.now);
     case "glob":
-      return compileGlob(condition, options.parameters);
+      return compileGlob(condition, options);
     case "present":
-      return compilePresence(condition.field, options.parameters);
+      return compilePresence(condition.field, options);
     case "text":
       return matchText(condition.text, options.parameters);
   }
@@ -110,7 +110,7 @@ function compileComparison(condition: Comparison, { parameters, now }: CompileOp
       return `events.number_of(${extensionText(field, parameters)}) ${op} ${bind(value.decimal, "numeric")}`;
     }
     case "data":
-      return compileData(condition, parameters);
+      return compileData(condition, parameters, now);
     case "time": {
       const { field, op, value } = condition as On<TimeField>;
       return `${TIMES[field.name]} ${op} ${bind(encodeTimestamptz(microsOf(value, now)), "timestamptz")}`;
@@ -150,9 +150,9 @@ const stringColumn = ({ name }: StringField): string => STRINGS[name];
 const extensionText = ({ name }: ExtensionField, { bind }: Parameters): string =>
   `(extensions ->> ${bind(name, "text")}) collate "C"`;
 
-function compileGlob(glob: Glob, parameters: Parameters): string {
+function compileGlob(glob: Glob, { parameters, now }: CompileOptions): string {
   const { field } = glob;
-  if (field.kind === "data") return compileData(glob, parameters);
+  if (field.kind === "data") return compileData(glob, parameters, now);
   const pattern = likePattern(glob);
   if (pattern === undefined) return NO_ROWS;
   const like = (text: string): string => `${text} like ${parameters.bind(pattern, "text")}`;
@@ -160,14 +160,14 @@ function compileGlob(glob: Glob, parameters: Parameters): string {
   return like(field.kind === "string" ? stringColumn(field) : extensionText(field, parameters));
 }
 
-function compilePresence(field: Field, parameters: Parameters): string {
+function compilePresence(field: Field, { parameters, now }: CompileOptions): string {
   switch (field.kind) {
     case "string":
       return `${stringColumn(field)} is not null`;
     case "extension":
       return `extensions ? ${parameters.bind(field.name, "text")}`;
     case "data":
-      return compileData({ kind: "present", field }, parameters);
+      return compileData({ kind: "present", field }, parameters, now);
     case "time":
       return field.name === "time" ? "time_text is not null" : "true";
     case "severity":

@@ -1,3 +1,4 @@
+import { microsOf } from "#core/filter/time-bounds.ts";
 import {
   type Comparison,
   conditionsOf,
@@ -8,11 +9,13 @@ import {
   type Operator,
   type Presence,
   type Segment,
+  type TimeValue,
 } from "#core/filter/tree.ts";
 import { ANY_ELEMENT, MAX_TERMS_BYTES, OUTLINE_START, outlineTerms } from "#core/search/terms.ts";
 import { type Parameters } from "../db/encoding/parameters.ts";
 
 import { HAS_ESCAPE, HAS_UNICODE_ESCAPE, IS_JSON, PAYLOAD, payloadLike } from "./payload.ts";
+import { compareTimestamp } from "./timestamp.ts";
 import { compareText, isStorable, likePattern, NO_ROWS } from "./values.ts";
 
 type DataComparison = Extract<Comparison, { readonly field: DataField }>;
@@ -42,7 +45,7 @@ const SUBQUERY: Source = {
 const IS_SMALL = "data_size <= 4096";
 
 /** Compiles a filter that {@link isOnData}. It parses a payload at most once, however many conditions it has. */
-export function compileData(onData: Filter, parameters: Parameters): string {
+export function compileData(onData: Filter, parameters: Parameters, now: number): string {
   const filter = onData as DataFilter;
   const guard = (source: Source): string => guardsOf(filter, source, parameters).join(" or ");
   const isRead = `${IS_JSON} and ${mayHavePath(conditionsOf(filter) as DataCondition[], parameters)}`;
@@ -50,11 +53,12 @@ export function compileData(onData: Filter, parameters: Parameters): string {
   // CASE forces the evaluation order. AND would continue after a null and fail on a payload that is not JSON.
   const guarded = (passes: string, matches: string): string =>
     `case when ${isRead} then case when ${passes} then ${matches} ${otherwise} ${otherwise}`;
-  if (!("of" in filter)) return guarded(guard(ROW), compileTest(filter, `${PAYLOAD}::jsonb`, parameters));
+  if (!("of" in filter))
+    return guarded(guard(ROW), compileTest(filter, `${PAYLOAD}::jsonb`, parameters, now));
   // `offset 0` keeps PostgreSQL from repeating an expression wherever its column is used.
   const text = `select ${PAYLOAD} as payload_text offset 0`;
   const json = `select case when ${IS_SMALL} or ${guard(SUBQUERY)} then payload_text::jsonb end as payload_json from (${text}) as read offset 0`;
-  const matches = `(select ${compileTest(filter, "payload_json", parameters)} from (${json}) as parsed)`;
+  const matches = `(select ${compileTest(filter, "payload_json", parameters, now)} from (${json}) as parsed)`;
   return guarded(`not ${IS_SMALL} or ${guard(ROW)}`, matches);
 }
 
@@ -77,10 +81,10 @@ function mayHavePath(conditions: readonly DataCondition[], { bind }: Parameters)
 // even if another element matches. So each step after `[*]` gets its own filter.
 
 /** SQL: whether a jsonb value matches. If that value is null, no condition holds. */
-function compileTest(filter: DataFilter, json: string, parameters: Parameters): string {
-  if (filter.kind === "not") return `(${compileTest(filter.of, json, parameters)}) is not true`;
+function compileTest(filter: DataFilter, json: string, parameters: Parameters, now: number): string {
+  if (filter.kind === "not") return `(${compileTest(filter.of, json, parameters, now)}) is not true`;
   if ("of" in filter)
-    return `(${filter.of.map((each) => compileTest(each, json, parameters)).join(` ${filter.kind} `)})`;
+    return `(${filter.of.map((each) => compileTest(each, json, parameters, now)).join(` ${filter.kind} `)})`;
   const steps = stepsOf(filter.field.path);
   if (steps === undefined) return NO_ROWS;
   const at = { json, steps };
@@ -89,6 +93,12 @@ function compileTest(filter: DataFilter, json: string, parameters: Parameters): 
       return exists(at, undefined, "null", parameters);
     case "compare": {
       const { op, value } = filter;
+      if (value.kind === "time" || value.kind === "now")
+        return anyText(
+          at,
+          (text) => compareTimestamp(text, op, microsOf(value, now), parameters),
+          parameters,
+        );
       if (value.kind !== "string" || isStorable(value.text))
         return exists(at, `${op === "=" ? "==" : op} $value`, jsonOf(value), parameters);
       return op === "="
@@ -238,7 +248,7 @@ function valuesAt({ json, steps }: JsonPath, predicate: string, { bind }: Parame
   return `jsonb_path_query(${json}, ${bind(`strict $${path} ? (${predicate})`, "jsonpath")}, '{}', true)`;
 }
 
-function jsonOf(value: DataComparison["value"]): string {
+function jsonOf(value: Exclude<DataComparison["value"], TimeValue>): string {
   if (value.kind === "number") return value.decimal;
   return JSON.stringify(value.kind === "string" ? value.text : value.value);
 }

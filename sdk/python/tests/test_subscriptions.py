@@ -39,6 +39,20 @@ def test_another_filter_or_a_field_that_cannot_change_is_an_error(
     assert client.ensure_subscription(source[1:], update=False, **settings).etag == created.etag
 
 
+@pytest.mark.parametrize(
+    "declared",
+    [
+        r"""type  IN("a, \"b",'c)' , d.*) "id IN (1)" """,
+        'id = 1 OR -data."a IN (b)"[*].é NOT IN (true,null)',
+        "tags IN (eu, us) number( data.n ) IN (1, 2.50)",
+    ],
+)
+def test_a_list_is_no_difference_from_its_saved_form(client: weir.Client, source: str, declared: str) -> None:
+    created = client.ensure_subscription(source[1:], filter=declared)
+    assert created.filter != declared
+    assert client.ensure_subscription(source[1:], filter=declared).etag == created.etag
+
+
 def test_only_an_update_changes_the_given_fields(
     client: weir.Client, source: str, caplog: pytest.LogCaptureFixture
 ) -> None:

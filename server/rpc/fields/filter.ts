@@ -1,5 +1,6 @@
 import { parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
+import { toSavedText } from "#core/filter/saved.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type Violation, type Result } from "#core/reason.ts";
 
@@ -22,6 +23,20 @@ export function readFilter(text: string, only?: readonly string[]): Result<Reque
   if (parsed.ok) return { ok: true, value: { filter: parsed.value, canonical: printFilter(parsed.value) } };
   const [first, ...more] = parsed.violations;
   return { ok: false, violations: [withExpected(first), ...more.map(withExpected)] };
+}
+
+/** The parsed filter of a request that saves it. */
+export interface FilterToSave extends RequestFilter {
+  /** The text to save. */
+  readonly saved: string;
+}
+
+/** Like {@link readFilter}, for a filter that is saved. Call `requireReadable` before saving it. */
+export function readFilterToSave(text: string, only?: readonly string[]): Result<FilterToSave> {
+  const read = readFilter(text, only);
+  if (!read.ok) return read;
+  const saved = toSavedText(text, read.value.filter);
+  return saved.ok ? { ok: true, value: { ...read.value, saved: saved.value } } : saved;
 }
 
 /** Adds what was expected to the description, because only the first violation's metadata reaches the client. */

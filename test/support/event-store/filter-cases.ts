@@ -1,7 +1,14 @@
 import * as fc from "fast-check";
 
 import { type CloudEvent, type EventData, type StoredEvent } from "#core/event.ts";
-import { type Condition, type Field, type Filter, type Operator, type Segment } from "#core/filter/tree.ts";
+import {
+  type Condition,
+  type DataField,
+  type Field,
+  type Filter,
+  type Operator,
+  type Segment,
+} from "#core/filter/tree.ts";
 import { ANY_ELEMENT } from "#core/search/terms.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
@@ -16,6 +23,7 @@ import {
   NOW,
   NUMBERS,
   STRINGS,
+  TIMESTAMPS,
 } from "./filter-values.ts";
 
 // Generates events and filters from the same few values, so that conditions often match. Many values differ only in
@@ -79,8 +87,17 @@ const MANY = `{"a":[${Array.from({ length: 17_500 }, (_, index) => 1_000 + index
 const form = fc
   .array(fc.tuple(pick(["a", "a", "b", ...NAMES]), pick([...STRINGS, "paid \0"])), { maxLength: 4 })
   .map((fields) => new URLSearchParams(fields).toString());
+const timestamps = fc
+  .tuple(
+    pick(TIMESTAMPS),
+    fc.array(fc.oneof(pick(TIMESTAMPS), pick<unknown>([0, 1, 17, "100", "paid", true, null])), {
+      maxLength: 4,
+    }),
+  )
+  .map(([a, b]) => JSON.stringify({ a, b }));
 const payload = fc.oneof(
   { weight: 60, arbitrary: json },
+  { weight: 25, arbitrary: timestamps },
   { weight: 5, arbitrary: json.map((text) => `\ufeff${text}`) },
   { weight: 5, arbitrary: json.map((text) => new Uint8Array(Buffer.from(`\ufeff${text}`, "utf16le"))) },
   { weight: 5, arbitrary: pick(STRINGS).map((text) => new Uint8Array(Buffer.from(`${text} é`, "latin1"))) },
@@ -115,6 +132,9 @@ const severity = pick([
   "warn2",
   "Error",
   "FATAL4",
+  "WARNING",
+  "Critical",
+  "notice",
   "loud",
 ]);
 const tags = fc
@@ -180,6 +200,15 @@ const path = fc.oneof(
   { weight: 1, arbitrary: fc.array(fc.constant<Segment>("a"), { minLength: 7, maxLength: 8 }) },
 );
 const dataField = path.map((segments) => ({ kind: "data" as const, path: segments }));
+/** Mostly a path at which {@link timestamps} has values. */
+const likelyField = fc.oneof(
+  pick<Segment[]>([["a"], ["b", ANY_ELEMENT], ["b", 0]]).map((each) => ({
+    kind: "data" as const,
+    path: each,
+  })),
+  fc.constant<DataField>({ kind: "data", path: ["b", ANY_ELEMENT] }),
+  dataField,
+);
 const stringField = pick([
   "id",
   "source",
@@ -280,6 +309,10 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
   }),
   fc.record({ kind: fc.constant("numeric" as const), field: dataField, op, value: numberValue }),
   fc.record({ kind: fc.constant("compare" as const), field: timeField, op, value: timeValue }),
+  {
+    weight: 2,
+    arbitrary: fc.record({ kind: fc.constant("compare" as const), field: likelyField, op, value: timeValue }),
+  },
   fc.record({ kind: fc.constant("compare" as const), field: severityField, op, value: severityValue }),
   fc.record({ kind: fc.constant("compare" as const), field: positionField, op, value: numberValue }),
   fc.record({
@@ -312,13 +345,34 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
   pick(DECIMALS).map((each) => ({ kind: "text" as const, text: each })),
 );
 
+function listOf(
+  kind: "compare" | "numeric",
+  field: fc.Arbitrary<Field>,
+  value: fc.Arbitrary<unknown>,
+): fc.Arbitrary<Filter> {
+  return fc.tuple(field, fc.array(value, { minLength: 2, maxLength: 6 })).map(([chosen, values]) => ({
+    kind: "or",
+    of: values.map((each) => ({ kind, field: chosen, op: "=", value: each }) as Condition),
+  }));
+}
+
+/** What `FIELD IN (…)` parses to. */
+export const lists: fc.Arbitrary<Filter> = fc.oneof(
+  listOf("compare", stringField, stringValue),
+  listOf("compare", extensionField, fc.oneof(stringValue, numberValue)),
+  listOf("compare", likelyField, fc.oneof(stringValue, numberValue, constantValue)),
+  listOf("numeric", likelyField, numberValue),
+  listOf("compare", tagsField, tagValue),
+);
+
 /** A filter tree of up to about twenty conditions, nested as the parser would produce it. */
 export const filters: fc.Arbitrary<Filter> = fc.letrec<{ filter: Filter }>((tie) => ({
   filter: fc.oneof(
     { maxDepth: 3, withCrossShrink: true },
     { weight: 4, arbitrary: condition },
+    { weight: 2, arbitrary: lists },
     { weight: 2, arbitrary: combined("and", tie("filter")) },
-    { weight: 2, arbitrary: combined("or", tie("filter")) },
+    { weight: 4, arbitrary: combined("or", tie("filter")) },
     {
       weight: 1,
       arbitrary: tie("filter").map((of): Filter => (of.kind === "not" ? of.of : { kind: "not", of })),

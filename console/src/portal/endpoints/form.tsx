@@ -1,6 +1,7 @@
 import { use, useState } from "react";
 import { Link, useLocation } from "wouter";
 
+import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type Subscription, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { type EventType } from "#sdk/event-types.ts";
 import { typesNamedIn } from "#frontend/event-types/unknown-types.ts";
@@ -96,10 +97,12 @@ function Form({ types, type, back, original }: FormProps) {
   if (!isQueue && draft.url.trim() === "")
     problems.set("webhook.url", "Enter the URL that receives the events.");
   if (patterns.length === 0) problems.set("types", "Choose at least one event type.");
-  else if (problemsOf(filterOf(patterns)).length > 0)
+  else if (!parseStoredFilter(filterOf(patterns)).ok)
     problems.set("types", "These are too many single types for one endpoint. Choose whole groups instead.");
   const [conditionProblem] = problemsOf(condition, use(AccountContext).name);
-  if (conditionProblem !== undefined) problems.set("filter", conditionProblem.message);
+  // A saved filter stays valid, even if it would be refused as a new one.
+  const isSaved = original !== undefined && condition === selectionOf(original.filter).condition;
+  if (conditionProblem !== undefined && !isSaved) problems.set("filter", conditionProblem.message);
 
   const unknownTypes = typesNamedIn(useDebounced(filterOf(patterns, condition))).filter(
     ({ matches }) => !types.some((each) => matches(each.type)),

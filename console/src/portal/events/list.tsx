@@ -30,7 +30,7 @@ export default function EventsPage() {
   const [type, setType] = useUrlState("type");
   const [text] = useUrlState("filter");
   // Anything without a comparison is searched as it is, so that an ID needs no quotes.
-  const typed = text === "" || /[=<>]|:\*|^".*"$/.test(text) ? text : quote(text);
+  const typed = text === "" || /[=<>]|:\*|\sIN\s*\(|^".*"$/.test(text) ? text : quote(text);
   const [problem] = problemsOf(typed, use(AccountContext).name);
   const view = useMemo<View>(
     () => ({

@@ -1,4 +1,6 @@
 import { quote } from "../../violations.ts";
+import { parseTimestamp } from "../../encoding/timestamp.ts";
+import { printedField } from "../print.ts";
 import { ANY_ELEMENT, MAX_PATH } from "../../search/terms.ts";
 import { reportForeignValue } from "./foreign-syntax.ts";
 import { type Scanner, type Literal } from "./scanner.ts";
@@ -18,7 +20,7 @@ import { isNumeric, suggestNumber, numberValue, plainText, severityValue, timeVa
 export type SourceOperator = Operator | "!=" | ":";
 
 /** The parts of a condition that ends at the scanner's current position. */
-export interface ConditionParts {
+interface ConditionParts {
   readonly position: number;
   readonly field: Field;
   readonly op: SourceOperator;
@@ -42,25 +44,29 @@ export function filterOf(
     return undefined;
   }
   if (field.kind === "data" && op === ":") return hasFilter(scanner, position, field, value);
+  if (field.kind === "data" && !scanner.isStored && reportTimeAsText(scanner, { position, field, op, value }))
+    return undefined;
   const condition = conditionOf(scanner, field, op === "!=" || op === ":" ? "=" : op, value);
   return op === "!=" && condition !== undefined ? { kind: "not", of: condition } : condition;
 }
 
+/** The parts of a condition on a field inside a function. */
+interface CallParts {
+  readonly field: DataField;
+  readonly op: Operator | "!=";
+  readonly value: Literal;
+}
+
+/** Like {@link filterOf}, for a field inside `timestamp()`. */
+export function timestampFilterOf(scanner: Scanner, { field, op, value }: CallParts): Filter | undefined {
+  const time = timeValue(scanner, value);
+  if (time === undefined) return undefined;
+  const condition: Condition = { kind: "compare", field, op: op === "!=" ? "=" : op, value: time };
+  return op === "!=" ? { kind: "not", of: condition } : condition;
+}
+
 /** Like {@link filterOf}, for a field inside `number()`. */
-export function numericFilterOf(
-  scanner: Scanner,
-  { position, field, op, value }: ConditionParts & { readonly field: DataField },
-): Filter | undefined {
-  if (op === ":") {
-    scanner.report(
-      position,
-      'number() does not support ":". For the elements of an array, put [*] in the path.',
-      {
-        expected: "one of = != < <= > >=",
-      },
-    );
-    return undefined;
-  }
+export function numericFilterOf(scanner: Scanner, { field, op, value }: CallParts): Filter | undefined {
   if (!isNumeric(value)) return reportNonNumeric(scanner, "A comparison with number()", value);
   if (!scanner.isStored && reportForeignValue(scanner, field, op, value)) return undefined;
   const number = numberValue(scanner, value);
@@ -68,6 +74,23 @@ export function numericFilterOf(
   const condition: Condition = { kind: "numeric", field, op: op === "!=" ? "=" : op, value: number };
   return op === "!=" ? { kind: "not", of: condition } : condition;
 }
+
+/**
+ * Reports a payload field that is ordered against a time, and returns whether it is. As text, times with different offsets
+ * or fractions sort wrongly, and all of them sort before "now".
+ */
+function reportTimeAsText(scanner: Scanner, { position, field, op, value }: ConditionParts): boolean {
+  if (!/^[<>]/.test(op)) return false;
+  const text = plainText(value);
+  const isRelative = !value.isQuoted && RELATIVE_TIME.test(text);
+  if (!isRelative && parseTimestamp(text) === undefined) return false;
+  scanner.report(position, "This would compare times as text, which can put them in the wrong order.", {
+    suggestion: `timestamp(${printedField(field)}) ${op} ${isRelative ? text : `"${text}"`}`,
+  });
+  return true;
+}
+
+const RELATIVE_TIME = /^now(?:[+-]|$)/i;
 
 /** Expands `data.PATH:VALUE`, which matches the value at the path or any element of an array at the path. */
 function hasFilter(scanner: Scanner, position: number, field: DataField, value: Literal): Filter | undefined {
@@ -205,10 +228,10 @@ function reportIfMistyped(scanner: Scanner, value: Literal): boolean {
         suggestion: number,
       },
     );
-  else if (/^now(?:[+-]|$)/i.test(text))
+  else if (RELATIVE_TIME.test(text))
     scanner.report(
       value.position,
-      `Relative times such as ${quote(text)} only work with time and receive_time. Use a timestamp in the format that the events use, such as "2026-11-01T09:30:00Z".`,
+      `Relative times such as ${quote(text)} only work with time, receive_time and timestamp(data.PATH). Use a timestamp in the format that the events use, such as "2026-11-01T09:30:00Z".`,
       { expected: "a quoted RFC 3339 timestamp or another quoted string" },
     );
   else return false;

@@ -15,7 +15,7 @@ const FIELD_OPERATORS: Readonly<Record<string, (field: string) => string>> = {
   endswith: (field) => `${field} = "*text"`,
   matches: (field) => `${field} = "text*"; regular expressions are not supported`,
   regexp: (field) => `${field} = "text*"; regular expressions are not supported`,
-  in: (field) => `${field} = a OR ${field} = b`,
+  in: (field) => `${field} IN (a, b)`,
   between: (field) => `${field} >= a AND ${field} <= b`,
   is: (field) => `${field}:* if it is set, NOT ${field}:* if it is not, or ${field} = VALUE`,
   exists: (field) => `${field}:*`,
@@ -31,7 +31,7 @@ const FIELD_OPERATORS: Readonly<Record<string, (field: string) => string>> = {
 
 /** The negations that NOT in front of the form in FIELD_OPERATORS would get wrong. */
 const NEGATED_OPERATORS: Readonly<Record<string, (field: string) => string>> = {
-  in: (field) => `${field} != a AND ${field} != b`,
+  in: (field) => `${field} NOT IN (a, b)`,
   between: (field) => `${field} < a OR ${field} > b`,
   is: (field) => `${field}:* if it is set, or ${field} != VALUE`,
 };
@@ -221,8 +221,9 @@ function reportOperator(
   const form = operatorForm(operator, field.slice(0, 100), isNegated);
   const name = operator.toUpperCase();
   const negatedName = name === "IS" ? "IS NOT" : `NOT ${name}`;
-  scanner.report(
-    position,
-    `${isNegated ? negatedName : name} is not an operator in Weir. Write ${form}. To search for this word, put it in quotes.`,
-  );
+  const problem =
+    name === "IN"
+      ? "IN is written in upper case, between a field and a list in parentheses"
+      : `${isNegated ? negatedName : name} is not an operator in Weir`;
+  scanner.report(position, `${problem}. Write ${form}. To search for this word, put it in quotes.`);
 }

@@ -47,7 +47,7 @@ export function takeValue(scanner: Scanner): Literal | undefined {
     scanner.report(position, "A relative time cannot contain spaces.", { suggestion });
     return undefined;
   }
-  const hint = first === "(" ? " Value lists are not supported; write a = x OR a = y." : "";
+  const hint = first === "(" ? " For a list of values, write FIELD IN (a, b)." : "";
   scanner.report(position, `Missing value after the operator.${hint}`, {
     expected: "a word, a number or a quoted string",
   });

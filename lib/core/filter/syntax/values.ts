@@ -1,5 +1,5 @@
 import { quote } from "../../violations.ts";
-import { SEVERITY_NAMES } from "../../search/severity.ts";
+import { SEVERITY_NAMES, severityNameOf, severityOfLevel } from "../../search/severity.ts";
 import { readTimestamp, toMicros } from "../../encoding/timestamp.ts";
 import { decimalOf, MAX_DIGITS, plainLength, toPlain } from "../decimal.ts";
 import { type Scanner, type Literal } from "./scanner.ts";
@@ -90,7 +90,9 @@ export function severityValue(scanner: Scanner, value: Literal): SeverityValue |
   if (range >= 0 && step === undefined) return { kind: "severity", low: number, high: number + 3 };
   if (number >= 1 && number <= 24) return { kind: "severity", low: number, high: number };
   const suggestion =
-    nearest(text, SEVERITY_NAMES) ?? SEVERITY_NAMES.find((each) => text.toUpperCase().startsWith(each));
+    severityNameOf(severityOfLevel(text)) ??
+    nearest(text, SEVERITY_NAMES) ??
+    SEVERITY_NAMES.find((each) => text.toUpperCase().startsWith(each));
   scanner.report(value.position, `Unknown severity ${quote(text)}.`, {
     expected: `${SEVERITY_NAMES.join(", ")} or a number from 1 to 24`,
     ...(suggestion !== undefined && { suggestion }),

@@ -1,5 +1,7 @@
+import { clampMillis } from "#core/encoding/timestamp.ts";
 import { decimalOf } from "#core/filter/decimal.ts";
 import { fullTextOf } from "#core/filter/full-text.ts";
+import { asList, groupLists } from "#core/filter/lists.ts";
 import { filterOfVisible } from "#core/filter/restrict.ts";
 import { microsOf } from "#core/filter/time-bounds.ts";
 import {
@@ -14,7 +16,19 @@ import { wordsOf } from "#core/search/words.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 import { type Visibility } from "#core/tenants/visibility.ts";
 
-import { ALL, and, anyOf, compareLong, MAX_PATTERN, NONE, not, or, patternOf, type Query } from "./query.ts";
+import {
+  ALL,
+  and,
+  anyOf,
+  compareLong,
+  MAX_PATTERN,
+  NONE,
+  not,
+  or,
+  orMerged,
+  patternOf,
+  type Query,
+} from "./query.ts";
 import { integerWord, leafOf, NOT_INDEXED, pathOf, sortable } from "./terms.ts";
 
 /** What the index can tell about a filter. Core's evaluator must decide the events that are possible but not certain. */
@@ -36,15 +50,11 @@ export function compileFilter(filter: Filter | undefined, now: number): Matches 
   if (filter === undefined) return exactly(ALL);
   switch (filter.kind) {
     case "and":
-    case "or": {
-      const parts = filter.of.map((each) => compileFilter(each, now));
-      const join = filter.kind === "and" ? and : or;
-      return {
-        certain: join(...parts.map((part) => part.certain)),
-        possible: join(...parts.map((part) => part.possible)),
-        doubtful: or(...parts.map((part) => part.doubtful)),
-      };
-    }
+      return combine(filter.of, now, and, or);
+    case "or":
+      return asList(filter) === undefined
+        ? combine(groupLists(filter.of), now, or, or)
+        : combine(filter.of, now, orMerged, orMerged);
     case "not": {
       const { certain, possible, doubtful } = compileFilter(filter.of, now);
       return { certain: not(possible), possible: not(certain), doubtful };
@@ -61,6 +71,17 @@ export function compileFilter(filter: Filter | undefined, now: number): Matches 
     case "present":
       return compileCondition(filter, now);
   }
+}
+
+type Join = (...queries: readonly Query[]) => Query;
+
+function combine(filters: readonly Filter[], now: number, join: Join, joinDoubtful: Join): Matches {
+  const parts = filters.map((each) => compileFilter(each, now));
+  return {
+    certain: join(...parts.map((part) => part.certain)),
+    possible: join(...parts.map((part) => part.possible)),
+    doubtful: joinDoubtful(...parts.map((part) => part.doubtful)),
+  };
 }
 
 /** Selects the events that a reader may see. For a limited one, it leaves out any that the index cannot decide. */
@@ -116,13 +137,13 @@ function compileCondition(condition: FieldCondition, now: number): Matches {
     case "position":
       return exactly(condition.kind === "compare" ? compareNumber(condition, now) : hasNumber(field));
     case "string":
-      return compileLeaves(condition, field.name);
+      return compileLeaves(condition, field.name, now);
     case "tags":
-      return compileLeaves(condition, "tags");
+      return compileLeaves(condition, "tags", now);
     case "extension":
-      return compileLeaves(condition, pathOf("ext", [field.name]));
+      return compileLeaves(condition, pathOf("ext", [field.name]), now);
     case "data": {
-      const matches = compileLeaves(condition, pathOf("data", field.path));
+      const matches = compileLeaves(condition, pathOf("data", field.path), now);
       const hasIndex = field.path.some((segment) => typeof segment === "number");
       return orPerhaps(hasIndex ? atMost(matches.possible) : matches, hasLeaf(NOT_INDEXED));
     }
@@ -157,14 +178,14 @@ function compareFraction(field: string, op: Operator, numerator: bigint, denomin
   return compareLong(field, op.startsWith("<") ? "<=" : ">", rest < 0n ? quotient - 1n : quotient);
 }
 
-function compileLeaves(condition: FieldCondition, path: string): Matches {
+function compileLeaves(condition: FieldCondition, path: string, now: number): Matches {
   // A lone surrogate would reach the index as another character.
   if (!path.isWellFormed()) return exactly(NONE);
   if (condition.kind === "present") return exactly(hasPrefix(leafOf(path)));
   if (condition.kind === "glob") return compileGlob(condition.runs, path);
   if (condition.kind === "numeric") {
     // Strings are indexed as text, so the evaluator must read them.
-    const numbers = compileLeaves({ ...condition, kind: "compare" }, path);
+    const numbers = compileLeaves({ ...condition, kind: "compare" }, path, now);
     return orPerhaps(numbers, hasPrefix(leafOf(path, "string")));
   }
   const { op, value } = condition;
@@ -178,9 +199,22 @@ function compileLeaves(condition: FieldCondition, path: string): Matches {
       return exactly(hasLeaf(leafOf(path, "constant", `${value.value}`)));
     case "time":
     case "now":
+      return atMost(mayBeTimestamp(leafOf(path, "string"), op, microsOf(value, now)));
     case "severity":
       return exactly(NONE);
   }
+}
+
+const DAY_MS = 86_400_000;
+
+/** Timestamps are indexed as text. That begins with the local date, which is less than a day from the instant. */
+function mayBeTimestamp(start: string, op: Operator, micros: bigint): Query {
+  const dateAfter = (ms: number): string =>
+    new Date(clampMillis(Number(micros / 1_000n) + ms)).toISOString().slice(0, 10);
+  const first = op.startsWith("<") ? "0001" : dateAfter(-DAY_MS);
+  const last = op.startsWith(">") ? "9999" : dateAfter(DAY_MS);
+  // "~" sorts after every character of a timestamp.
+  return { range: { leaves: { gte: start + first, lt: `${start}${last}~` } } };
 }
 
 /** @param start ends in the letter of a type. The next letter ends its range. */

@@ -24,6 +24,26 @@ export function or(...queries: readonly Query[]): Query {
   return should.length > 1 ? { bool: { should } } : (should[0] ?? NONE);
 }
 
+/**
+ * Like {@link or}, but with one clause for all terms of the field `leaves`, and with no clause twice. A long list then stays
+ * far below OpenSearch's limit on clauses.
+ */
+export function orMerged(...queries: readonly Query[]): Query {
+  const leaves = new Set<string>();
+  const others = new Map<string, Query>();
+  for (const clause of queries.flatMap(alternativesOf)) {
+    const leaf = (clause["term"] as { readonly leaves?: string } | undefined)?.leaves;
+    if (leaf === undefined) others.set(JSON.stringify(clause), clause);
+    else leaves.add(leaf);
+  }
+  return or(anyOf("leaves", [...leaves]), ...others.values());
+}
+
+function alternativesOf(query: Query): readonly Query[] {
+  const should = (query["bool"] as { readonly should?: readonly Query[] } | undefined)?.should;
+  return should?.flatMap(alternativesOf) ?? [query];
+}
+
 /** Selects what the query does not. */
 export function not(query: Query): Query {
   if (query === ALL) return NONE;

@@ -3,7 +3,7 @@ import { type Decimal, decimalOf, isDecimal } from "#core/filter/decimal.ts";
 import { textOf } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent, type JsonNode } from "#core/filter/examine.ts";
 import { numberOf } from "#core/filter/nodes.ts";
-import { MAX_FILTER_BYTES } from "#core/filter/parse.ts";
+import { MAX_FILTER_BYTES } from "#core/filter/limits.ts";
 import { type Segment, type StringField } from "#core/filter/tree.ts";
 import { ANY_ELEMENT, INCOMPLETE_TERM, MAX_PATH, MAX_TERMS, termsOf } from "#core/search/terms.ts";
 import { forEachWord } from "#core/search/words.ts";

@@ -40,7 +40,8 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
   description: string;
 
   /**
-   * A filter as in SearchEvents; empty matches every event. Relative times such as now-1h are rejected.
+   * A filter as in SearchEvents; empty matches every event. Relative times such as now-1h are rejected. A list with IN
+   * is saved in its form with OR.
    *
    * @generated from field: string filter = 3;
    */

@@ -121,6 +121,14 @@ async function countRows(db: Database): Promise<number> {
   return rows[0]!.count;
 }
 
+test("row groups serve a list of more values than they allow conditions", async () => {
+  const values = Array.from({ length: 100 }, (_, at) => at).join();
+  for (const text of [`type IN (paid,${values})`, `type = paid OR NOT type IN (${values})`]) {
+    const matches = createEvaluator(filterOf(text));
+    expect(await total(suite.db, text)).toBe(stored.filter((each) => matches(each, NOW)).length);
+  }
+});
+
 test("each row is counted once, even if the consumer group is rewound or its checkpoints are cleared", async () => {
   const { db } = await openRollupDatabase();
   const events = sketches(0, 60);

@@ -10,6 +10,7 @@ from protobuf import Oneof
 from protobuf.wkt import Duration, Timestamp
 
 from ..gen.weir.v1.subscription_pb import CreateSubscriptionRequest, Pull, RetryPolicy, Subscription
+from .lists import expand_lists
 
 type Seconds = float | timedelta
 DURATIONS = {"delay", "late_after", "expect_every", "max_age", "lease"}
@@ -110,5 +111,7 @@ def to_duration(value: Seconds) -> Duration:
 
 def value_at(subscription: Subscription, path: str) -> object:
     value: object = reduce(getattr, path.replace("pull.", "destination.value.").split("."), subscription)
+    if path == "filter":
+        return expand_lists(subscription.filter)
     # Weir leaves out a delay of zero.
     return Duration() if value is None else value
