@@ -9,6 +9,7 @@ import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
+import { readExpiredTimes } from "#postgres/retention/expired-times.ts";
 import { fetchKeptEvents, listKeptEvents } from "#postgres/retention/kept-events.ts";
 import { changeSubscription, createSubscription, deleteSubscription } from "#postgres/subscriptions/store.ts";
 
@@ -110,6 +111,22 @@ export function testRetention(subject: StoreUnderTest): void {
     expect(hasRemovedEvents).toBe(true);
     expect(since).toBeGreaterThan(daysAgo(200).getTime());
     expect(await store.usage()).toMatchObject({ oldestTime: occurredAt(recent), detached: usage.detached });
+  });
+
+  test("an expiry records the last receive time, also if a replay has a higher offset or the log has moved", async () => {
+    const lastReceived = async () =>
+      (await readExpiredTimes(subject.db, new AbortController().signal)).lastReceived;
+    const receivedAt = (days: number) => ({ acceptTime: daysAgo(days).getTime() });
+    await subject.db.pool.query("delete from consumer.expired_receive_time");
+    await commit([at(0, 200, receivedAt(9)), at(1, 200, receivedAt(200)), at(2, 1, receivedAt(1))]);
+    await run();
+    expect(await lastReceived()).toEqual({ long: daysAgo(9).getTime() });
+
+    await commit([at(3, 200, receivedAt(8))]);
+    topic = randomUUID();
+    await commit([at(0, 200, receivedAt(7))]);
+    await run();
+    expect(await lastReceived()).toEqual({ long: daysAgo(7).getTime() });
   });
 
   test("an idempotency key expires with its event", async () => {

@@ -8,6 +8,7 @@ import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { listExpiredDays, removeShortPeriod } from "#event-store/postgres/short/expire.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { readExpiredTimes } from "#postgres/retention/expired-times.ts";
 import { listShortParts, MAX_REMOVED_TYPES } from "#postgres/retention/short-parts.ts";
 import { eventHash } from "#postgres/schema/keys.ts";
 
@@ -70,6 +71,48 @@ test("a day goes when all of it has expired, which raises the log floor but is n
     { pattern: "/api", expiredBefore: DAY.before, removedBefore: DAY.before, removedTypes: ["request"] },
     { pattern: "/devices/*", expiredBefore: DAY.before, removedBefore: undefined, removedTypes: [] },
   ]);
+});
+
+test("the last receive time of a day is recorded apart from the long retention's, although a replay came later", async () => {
+  const db = await openDivided();
+  const late = DAY.before + HOUR_MS;
+  await append(
+    db,
+    { id: "late", source: "/api", time: NOON, acceptTime: late },
+    { id: "replayed", source: "/api", time: NOON },
+    { id: "order", source: "/orders", time: NOON, acceptTime: late + HOUR_MS },
+  );
+  await maintain(db, RULE, LATER);
+  expect((await readExpiredTimes(db, NEVER)).lastReceived).toEqual({ short: late });
+});
+
+test("an expiry of Weir 0.14 gets the log floor's receive time, or a later one after a replay or a new log", async () => {
+  const db = await openDivided();
+  await append(db, { id: "api", source: "/api", time: NOON });
+  async function expireAsOlder(): Promise<object> {
+    await transaction(db, async (tx) => {
+      await tx.query({ text: "set local weir.feature_level = '34'" });
+      await tx.query({
+        text: `insert into events.log_floor (topic, partition, next_offset, receive_time) values ('events', 0, 5, $1)
+          on conflict do nothing`,
+        values: [new Date(NOON)],
+      });
+    });
+    return (await readExpiredTimes(db, NEVER)).lastReceived;
+  }
+  const replay = (offset: number, time: number) =>
+    db.pool.query(
+      `insert into consumer.replay (replayed_at, "offset", to_offset, partition, to_partition, attempt, group_id, topic, to_topic, principal, cause)
+      values ($2, 0, $1, 0, 0, 1, 'persist', 'events', 'events', 'alice', 'auditEntries/1')`,
+      [offset, new Date(time)],
+    );
+
+  await replay(5, NOON + 2 * HOUR_MS);
+  expect(await expireAsOlder()).toEqual({ long: NOON, short: NOON });
+  await replay(4, NOON + HOUR_MS);
+  expect(await expireAsOlder()).toMatchObject({ long: NOON + HOUR_MS });
+  await db.pool.query("update consumer.checkpoint set log_since = $1", [new Date(LATER)]);
+  expect(await expireAsOlder()).toMatchObject({ long: LATER });
 });
 
 test("a removal that an old release did not record is not forgotten", async () => {

@@ -5,6 +5,7 @@ import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { deleteTimelessKeysIn } from "#postgres/persist/timeless-keys.ts";
+import { recordExpiredReceiveTime } from "#postgres/retention/expired-times.ts";
 import { pauseStoring } from "#postgres/retention/storing.ts";
 
 import { areCommitted } from "../catalog/committed-offsets.ts";
@@ -124,6 +125,8 @@ export async function removePeriod(
         await preserve(tx, isCaughtUp);
         const last = [...earlier, ...(isCaughtUp ? later : await findRecent(tx))];
         await raiseLogFloor(tx, last);
+        const lastReceived = Math.max(...last.map(({ receiveTime }) => receiveTime));
+        if (last.length > 0) await recordExpiredReceiveTime(tx, "long", lastReceived);
         await beginRemoval(tx, { ...listed, index, drop: drop || last.length === 0 });
         return "removed";
       },

@@ -4,6 +4,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { raiseFloor } from "../log/floor.ts";
+import { recordLastReceived } from "../log/receive-time.ts";
 import { changePartitions, waitingLonger } from "./change.ts";
 import { isEmpty } from "./partitions.ts";
 
@@ -39,6 +40,7 @@ export function removePartition(
     // It waits only for the batches that are being stored, which a busy installation always has.
     await waitingLonger(tx, () => preserve(tx));
     await raiseFloor(tx, name);
+    await recordLastReceived(tx, "long", { table: name, condition: "true", before });
     // DETACH CONCURRENTLY is not allowed on a table with a default partition.
     await tx.query({ text: `alter table events.event detach partition events.${name}` });
     // Rollups and row groups must match the table. Any transaction that was adding to this period's has released the

@@ -7,6 +7,7 @@ import { MAX_REMOVED_TYPES, recordShortExpiry } from "#postgres/retention/short-
 import { sourceMatches } from "#postgres/retention/sources.ts";
 
 import { raiseFloorForShort } from "../log/floor.ts";
+import { recordLastReceived } from "../log/receive-time.ts";
 import { pendingSegments } from "../log/segments.ts";
 import { changePartitions, lockEvents, waitingLonger } from "../partitions/change.ts";
 import { timeIsIn } from "../partitions/tables.ts";
@@ -124,6 +125,7 @@ export async function removeShortPeriod(
     // `preserve` pauses storing. It waits only for the batches that are being stored, which a busy installation always has.
     await waitingLonger(tx, () => preserve(tx));
     await raiseFloorForShort(tx, isIn(period));
+    await recordLastReceived(tx, "short", { table: "event", condition: isIn(period), before: period.before });
     const hadEvents = await recordExpiry(tx, parts, period, changes);
     await removeRows(tx, parts, period);
     return hadEvents;

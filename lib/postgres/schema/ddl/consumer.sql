@@ -20,6 +20,23 @@ begin
   end if;
 end $$;
 
+CREATE FUNCTION consumer.estimate_expired_receive_time() RETURNS void
+    LANGUAGE sql
+    AS $$
+  insert into consumer.expired_receive_time as known (latest, retention)
+  select latest, retention
+  from unnest(array['long', 'short']) as retention, greatest(
+    (select max(receive_time) from events.log_floor),
+    (select max(replayed_at) from consumer.replay join events.log_floor as floor
+      on floor.topic = to_topic and floor.partition = to_partition and to_offset < next_offset),
+    (select max(cutoff) from consumer.retention),
+    (select max(log_since) from consumer.checkpoint)
+  ) as latest
+  where isfinite(latest)
+  on conflict (retention) do update set latest = greatest(known.latest, excluded.latest)
+$$;
+COMMENT ON FUNCTION consumer.estimate_expired_receive_time() IS 'Raises consumer.expired_receive_time to an upper bound, for the expiries of Weir 0.14 and earlier, which record none.';
+
 CREATE FUNCTION consumer.forget_last_record() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
@@ -41,6 +58,14 @@ begin
   return new;
 end $$;
 COMMENT ON FUNCTION consumer.forget_leader_epoch() IS 'Clears the remembered leader when the partition belongs to another log, or ends before the end that this leader reported.';
+
+CREATE FUNCTION consumer.note_older_expiry() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  perform consumer.estimate_expired_receive_time();
+  return null;
+end $$;
 
 CREATE FUNCTION consumer.open_loss_period(lost_topic text, watermark timestamp with time zone, is_replaced boolean) RETURNS timestamp with time zone
     LANGUAGE plpgsql
@@ -221,7 +246,7 @@ COMMENT ON COLUMN consumer.dead_letter.resolved_at IS 'When it was dismissed or 
 COMMENT ON COLUMN consumer.dead_letter.first_offset IS 'With first_partition: the first dead letter of the same record, if this one is a failed replay.';
 COMMENT ON COLUMN consumer.dead_letter.resolved_by IS 'The subject of the token that dismissed it. Null if it was superseded.';
 COMMENT ON COLUMN consumer.dead_letter.erased_at IS 'When it was erased. The row then only accounts for its offset, and is neither listed nor replayed.';
-COMMENT ON COLUMN consumer.dead_letter.tenant IS 'The tenant of a conflict. Erasing the event that it conflicts with clears it only if that has the same tenant.';
+COMMENT ON COLUMN consumer.dead_letter.tenant IS 'The tenant of a conflict, or of an event that the store rejected. Erasing an event clears a conflict with it only if both have the same tenant.';
 
 CREATE SEQUENCE consumer.dead_letter_version
     START WITH 1
@@ -241,6 +266,13 @@ CREATE TABLE consumer.expired_range (
 COMMENT ON TABLE consumer.expired_range IS 'Offsets whose events were stored, and which retention has removed or is about to. Kept while the event log has the records.';
 COMMENT ON COLUMN consumer.expired_range.log_since IS 'Identifies the log, as in consumer.checkpoint.';
 COMMENT ON COLUMN consumer.expired_range.to_offset IS 'One past the last offset.';
+
+CREATE TABLE consumer.expired_receive_time (
+    latest timestamp with time zone NOT NULL,
+    retention text NOT NULL COLLATE pg_catalog."C",
+    CONSTRAINT expired_receive_time_retention_check CHECK ((retention = ANY (ARRAY['long'::text, 'short'::text])))
+);
+COMMENT ON TABLE consumer.expired_receive_time IS 'For each kind of retention, when the last of the events that it has removed was received, if that was after the end of its period. Otherwise it can be earlier.';
 
 CREATE TABLE consumer.expired_time (
     expired_before timestamp with time zone NOT NULL,
@@ -455,6 +487,9 @@ ALTER TABLE ONLY consumer.dead_letter
 ALTER TABLE ONLY consumer.expired_range
     ADD CONSTRAINT expired_range_pkey PRIMARY KEY (topic, partition, log_since, to_offset);
 
+ALTER TABLE ONLY consumer.expired_receive_time
+    ADD CONSTRAINT expired_receive_time_pkey PRIMARY KEY (retention);
+
 ALTER TABLE ONLY consumer.expired_time
     ADD CONSTRAINT expired_time_pkey PRIMARY KEY (expired_before, had_events);
 
@@ -515,6 +550,7 @@ COMMENT ON INDEX consumer.dead_letter_position_idx IS 'Finds the dead letters th
 CREATE INDEX dead_letter_reason_page_idx ON consumer.dead_letter USING btree (group_id, reason, "time" DESC, topic, partition, "offset");
 COMMENT ON INDEX consumer.dead_letter_reason_page_idx IS 'Lists the dead letters of a consumer group that have one reason, by time.';
 COMMENT ON INDEX consumer.expired_range_pkey IS 'Finds the expired ranges from an offset on, for the audit, journeys and rewinds. Ranges never overlap, so their ends order them.';
+COMMENT ON INDEX consumer.expired_receive_time_pkey IS 'Finds the row of a retention, to raise its time.';
 COMMENT ON INDEX consumer.expired_time_pkey IS 'Finds the latest time, for what an aggregation may lack.';
 
 CREATE INDEX foreign_letter_page_idx ON consumer.foreign_letter USING btree (topic, "time" DESC, partition, "offset");

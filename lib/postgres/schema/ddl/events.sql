@@ -596,6 +596,8 @@ ALTER INDEX events.event_receive_idx ATTACH PARTITION events.event_default_timez
 
 CREATE TRIGGER forget_located BEFORE UPDATE OF commits ON events.committed_offsets FOR EACH ROW WHEN ((new.located_commits = old.located_commits)) EXECUTE FUNCTION events.forget_located();
 
+CREATE TRIGGER note_older_expiry AFTER INSERT ON events.log_floor FOR EACH STATEMENT WHEN ((current_setting('weir.feature_level'::text, true) = '34'::text)) EXECUTE FUNCTION consumer.note_older_expiry();
+
 CREATE TRIGGER rollup_day_delete AFTER DELETE ON events.rollup REFERENCING OLD TABLE AS removed FOR EACH STATEMENT EXECUTE FUNCTION events.add_to_days();
 
 CREATE TRIGGER rollup_day_insert AFTER INSERT ON events.rollup REFERENCING NEW TABLE AS added FOR EACH STATEMENT EXECUTE FUNCTION events.add_to_days();
