@@ -17,6 +17,9 @@ import { toCell } from "./export-formats.ts";
 
 type Format = (stats: Stats, query: StatsQuery, isTerminal: boolean) => string;
 
+/** Tells the user of the command how to start at a time. */
+export const howToStartAt = (time: string): string => `use --since ${time}`;
+
 /** The ways to print the result of `weir stats`. */
 export const STATS_FORMATS: Readonly<Record<"table" | "json" | "csv", Format>> = {
   table: toText,
@@ -59,7 +62,7 @@ function toText(stats: Stats, query: StatsQuery): string {
     lines.push(
       "",
       "This may be incomplete:",
-      ...describeGaps(stats, query).map((gap) => `  ${withoutControls(gap)}`),
+      ...describeGaps(stats, query, howToStartAt).map((gap) => `  ${withoutControls(gap)}`),
     );
   return `${lines.join("\n")}\n`;
 }

@@ -28,7 +28,7 @@ import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { openOutput } from "../output/output.ts";
 import { plural, showProgress } from "../output/progress.ts";
-import { STATS_FORMATS } from "./stats-formats.ts";
+import { howToStartAt, STATS_FORMATS } from "./stats-formats.ts";
 
 /** A date is text, because its start depends on `--time-zone`, which may come later. */
 type TimeOrDate = Timestamp | string;
@@ -45,8 +45,8 @@ export function define(command: WeirCommand): void {
   command
     .description(
       "Count the stored events that match, in total or by group, and compute sums, averages, minimums, maximums, percentiles and distinct counts.\n\n" +
-        "The result says if it may be incomplete: if values are missing or are not numbers, if accepted events are not stored yet, or if erasure or retention " +
-        "may have taken events. The command prints nothing if it is interrupted.",
+        "The result says if it may be incomplete: if values are missing or are not numbers, if events are not stored yet or are dead letters, or if erasure or retention " +
+        "may have taken events. Once events have expired, a complete result needs --since. The command prints nothing if it is interrupted.",
     )
     .addArgument(filterArgument("type = com.acme.refund.issued"))
     .option(
@@ -164,7 +164,7 @@ async function printStats(options: Options, filter = ""): Promise<number> {
   const output = openOutput(stop.signal);
   await output.write(STATS_FORMATS[format](stats, query, output.isTerminal));
   // The table has these itself.
-  const gaps = format === "table" ? [] : describeGaps(stats, query);
+  const gaps = format === "table" ? [] : describeGaps(stats, query, howToStartAt);
   const warnings = [...gaps, ...describeAbsentFields(stats, by)];
   if (isGroupingName(filter))
     warnings.push(`The filter searches for the text "${filter}". To group by it, write --by ${filter}.`);

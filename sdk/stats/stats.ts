@@ -154,6 +154,7 @@ function toStats(
     complete: result.complete,
     storingBehind: result.storingBehind,
     mayBeLost: result.mayBeLost,
+    deadLetters: result.deadLetters,
     possiblyErased: Number(result.possiblyErased),
     keptSince: result.keptSince && timestampDate(result.keptSince),
     ...toTotals(result),

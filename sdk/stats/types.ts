@@ -107,22 +107,25 @@ export interface Stats<Latest = PlainEvent> extends StatsTotals {
   /** The time zone of the periods. Undefined unless `by` has one. */
   readonly timeZone?: string | undefined;
   /**
-   * True if events that were accepted before the call may not have been stored yet, after a wait of up to five seconds.
+   * True if events that were accepted before the call may not have been stored yet, after a wait of up to five seconds,
+   * or if an outbox is behind or cannot be read.
    */
   readonly storingBehind?: boolean;
   /** True if Weir knows of skipped or lost events that no operator has dealt with. They may be any events. */
   readonly mayBeLost?: boolean;
+  /** True if an unresolved dead letter or a poisoned outbox entry may belong to the result. */
+  readonly deadLetters?: boolean;
   /** How many other erased events may have matched before erasure removed the fields that the filter tests. */
   readonly possiblyErased: number;
   /**
-   * Set if the filter starts or ends before this time, and retention has removed events from before it. A token that
+   * Set if retention has removed events from before this time, and the filter starts earlier or has no start. A token that
    * cannot read every event gets the start of the retention period, whether or not there were older events.
    */
   readonly keptSince: Date | undefined;
   /**
    * True if `missing`, `notNumbers`, `erased`, `possiblyErased` and `percentileError` are 0, none of `keptSince`,
-   * `storingBehind` and `mayBeLost` is set, and no latest event is erased or absent. Erased events do not make a count
-   * incomplete if the query uses only fields that erasure keeps, such as the type and the time.
+   * `storingBehind`, `mayBeLost` and `deadLetters` is set, and no latest event is erased or absent. Erased events do not
+   * make a count incomplete if the query uses only fields that erasure keeps, such as the type and the time.
    */
   readonly complete: boolean;
 }

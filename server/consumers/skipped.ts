@@ -1,6 +1,6 @@
-import { countSkippedRecords } from "#postgres/accounting/unacknowledged-skips.ts";
 import { listSkipped } from "#postgres/consumers/skips.ts";
 
+import { findLosses } from "../accounting/losses.ts";
 import { type GroupLog, type GroupSnapshot, type SnapshotSources } from "./snapshot.ts";
 
 /** The records that were skipped, and neither stored later nor acknowledged. */
@@ -25,7 +25,7 @@ export async function findSkipped(
   signal: AbortSignal,
 ): Promise<Skipped | undefined> {
   if (group !== sources.group) return undefined;
-  const records = await countSkippedRecords(sources.database, signal);
+  const { skippedRecords: records } = await findLosses(sources, signal);
   if (records === 0n) return undefined;
   return { records, storable: log && (await findStorable(sources, log, signal)) };
 }

@@ -6,8 +6,9 @@ import { isReadOnly } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type OutboxDatabase, OutboxError } from "#postgres/outbox/database.ts";
 import { isResendMoving } from "#postgres/outbox/resend.ts";
-import { listLosses, readResendTime } from "#postgres/restores/losses.ts";
+import { readResendTime } from "#postgres/restores/losses.ts";
 
+import { findLosses } from "../accounting/losses.ts";
 import { type ServerContext } from "../context.ts";
 import { type StatusFinding, levelOfCount, type Report, type Summary } from "../status/finding.ts";
 import { formatTime } from "../status/problem.ts";
@@ -20,14 +21,17 @@ const LARGE_BACKLOG = 10_000n;
 const LATE_AFTER_MS = 15 * 60_000;
 
 /** Finds the outboxes that are not being relayed, that have late or poisoned entries, or whose events Weir has lost. */
-export async function checkOutboxes(context: ServerContext): Promise<Report> {
+export async function checkOutboxes(context: ServerContext, signal: AbortSignal): Promise<Report> {
   const { outboxes, adminDatabase } = context;
   const all = Array.from(outboxes.databases, async ([id, outbox]) => {
-    const check = await read(outboxes, outbox);
+    const check = await readRecentCheck(outboxes, outbox);
     return { id, check, late: await findLateness(adminDatabase, outbox, check) };
   });
   const [findings, summaries]: [StatusFinding[], Summary[]] = [[], []];
-  const [checks, { losses, unchecked }] = await Promise.all([Promise.all(all), findLosses(context)]);
+  const [checks, { losses, unchecked }] = await Promise.all([
+    Promise.all(all),
+    lookForLosses(context, signal),
+  ]);
   const abandoned = await checkAbandoned(adminDatabase, outboxes);
   for (const { id, check, late } of checks) {
     const { relayState, pending = 0n, poisoned = 0n, lastError } = toOutboxMessage(id, check);
@@ -103,12 +107,10 @@ async function findLateness(
   };
 }
 
-async function findLosses({
-  outboxes,
-  adminDatabase,
-  eventLog,
-  persist,
-}: ServerContext): Promise<{ readonly losses: ReadonlyMap<string, bigint> } & Pick<Report, "unchecked">> {
+async function lookForLosses(
+  { outboxes, adminDatabase, eventLog, persist }: ServerContext,
+  signal: AbortSignal,
+): Promise<{ readonly losses: ReadonlyMap<string, bigint> } & Pick<Report, "unchecked">> {
   if (outboxes.databases.size === 0) return { losses: new Map() };
   let unchecked: Error | undefined;
   const available = [...outboxes.databases.values()].filter(
@@ -121,11 +123,12 @@ async function findLosses({
       else if (!isReadOnly(error)) throw error;
     });
   if (persist.topic === POSTGRES_TOPICS.events) await Promise.all(available.map(look));
-  return { losses: await listLosses(adminDatabase), unchecked };
+  const losses = await findLosses({ database: adminDatabase, topic: persist.topic }, signal);
+  return { losses: losses.outboxes, unchecked };
 }
 
-/** Where reading would be slow, the periodic check's result is recent enough. */
-async function read(outboxes: Outboxes, db: OutboxDatabase): Promise<OutboxCheck> {
+/** Checks an outbox now. Where that would be slow, the periodic check's result is recent enough. */
+export async function readRecentCheck(outboxes: Outboxes, db: OutboxDatabase): Promise<OutboxCheck> {
   const last = outboxes.checks.get(db.id);
   return last && (last instanceof OutboxError || last.pending > LARGE_BACKLOG) ? last : outboxes.check(db);
 }

@@ -1,8 +1,7 @@
-import { type Database } from "#postgres/db/pool.ts";
 import { findHold, type Hold } from "#postgres/restores/hold.ts";
-import { hasUnacknowledgedRestore } from "#postgres/restores/unacknowledged.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
+import { findLosses, type LossRecords } from "../accounting/losses.ts";
 import { type StatusFinding } from "../status/finding.ts";
 
 const TITLE = "Tenants' access, webhooks, pulls and retention are on hold after a restore";
@@ -38,9 +37,9 @@ const RESEND_NOTE: StatusFinding = {
 };
 
 /** Reports the hold to `weir status` and the console, and afterwards the events that the restore may have lost. */
-export async function checkHold(database: Database): Promise<StatusFinding[]> {
-  const hold = await findHold(database.pool);
-  if (hold === undefined) return (await hasUnacknowledgedRestore(database)) ? [RESEND_NOTE] : [];
+export async function checkHold(records: LossRecords, signal: AbortSignal): Promise<StatusFinding[]> {
+  const hold = await findHold(records.database.pool);
+  if (hold === undefined) return (await findLosses(records, signal)).hasRestore ? [RESEND_NOTE] : [];
   return [
     {
       code: "RESTORE_HOLD",

@@ -6,11 +6,11 @@ import { type FeatureParts, rpcService } from "../feature.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
 import { createAggregateMemory } from "./aggregate-memory.ts";
 import { createExportAdmission } from "./export-admission.ts";
-import { findKeptSinceIfAsked } from "./kept-since.ts";
-import { mayHaveLostEvents } from "./known-losses.ts";
+import { findKeptSince } from "./kept-since.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
 import { createStatsRoute } from "./stats-route/route.ts";
+import { createFindUnstored } from "./unstored.ts";
 import { createWaitForStoring } from "./wait-for-storing.ts";
 
 /** Reads stored events: search, export, aggregation, overview, and the journey of an event (../journey). */
@@ -24,7 +24,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
   const store = context.storeOn(database);
   const exportStore = context.storeOn(exportDatabase);
   const retention = { database: exportDatabase, store: exportStore, topic: context.persist.topic };
-  const sources = { topic: context.persist.topic, outboxes: [...context.outboxes.databases.keys()] };
+  const waitForStoring = createWaitForStoring(context);
   const search = createSearchService({
     database,
     store,
@@ -33,10 +33,10 @@ export function searchFeature(context: ServerContext): FeatureParts {
     semaphore,
     admitExport: createExportAdmission(exports, tenantsOnly),
     leaseMemory: createAggregateMemory(tenantsOnly),
-    waitForStoring: createWaitForStoring(context),
-    mayHaveLost: (signal) => mayHaveLostEvents(exportDatabase, sources, signal),
+    waitForStoring,
+    findUnstored: createFindUnstored(context, waitForStoring),
     mayHaveErased: (signal) => hasErasedItems(exportDatabase, signal),
-    keptSince: (query, signal) => findKeptSinceIfAsked(retention, query, signal),
+    keptSince: (query, signal) => findKeptSince(retention, query, signal),
     budgetMs: config.search.partialBudgetMs,
     facetExtensions: config.facets.extensions,
     telemetry,

@@ -1,12 +1,12 @@
-import { earliestStatedTimes } from "#core/aggregate/gaps.ts";
+import { mayMatchKnown } from "#core/filter/partly-known.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
-import { timeBounds } from "#core/filter/time-bounds.ts";
+import { type Filter } from "#core/filter/tree.ts";
 import { mayMatchEvents } from "#core/retention/may-match.ts";
-import { type StoredLog } from "#core/store/log.ts";
+import { type Retained, type StoredLog } from "#core/store/log.ts";
 import { type OrderedQuery } from "#core/store/search.ts";
 import { seesAllEvents, type Visibility } from "#core/tenants/visibility.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { readExpiredTimes } from "#postgres/retention/expired-times.ts";
+import { type ExpiredTimes, readExpiredTimes } from "#postgres/retention/expired-times.ts";
 import { listShortParts, type ShortPart } from "#postgres/retention/short-parts.ts";
 
 /** What a reader asks for, and what it may see. */
@@ -15,74 +15,81 @@ export type ReaderQuery = Pick<OrderedQuery, "filter" | "now" | "visibility">;
 /** Where to find out what retention has removed. */
 export interface RetentionSource {
   readonly database: Database;
-  readonly store: Pick<StoredLog, "retained" | "logFloor">;
+  readonly store: Pick<StoredLog, "retained">;
   /** The events topic. */
   readonly topic: string;
 }
 
+/** A range of `time` from which events were removed, in milliseconds since 1970. */
+interface RemovedSpan {
+  /** Undefined if it has no start. */
+  readonly from?: number;
+  /** Undefined if nothing was removed. */
+  readonly before: number | undefined;
+}
+
 /**
  * Returns the time before which a query may lack events because of retention, in microseconds since 1970. Returns
- * undefined if it lacks none.
+ * undefined if it lacks none. A filter without a start asks for every event since the first.
  */
 export async function findKeptSince(
   source: RetentionSource,
-  query: ReaderQuery,
+  { filter, now, visibility }: ReaderQuery,
   signal: AbortSignal,
 ): Promise<bigint | undefined> {
-  const long = await findLongCutoff(source, query.visibility, signal);
-  const short = findShortCutoff(await listShortParts(source.database, signal), query);
-  const time = Math.max(long, short);
-  return time === -Infinity ? undefined : BigInt(time) * 1_000n;
+  const parts = await listShortParts(source.database, signal);
+  const retained = await source.store.retained(source.topic, signal);
+  const expired = await readExpiredTimes(source.database, signal);
+
+  /** The end of a span if the filter may match its removed events, and otherwise -Infinity. */
+  function endIfAsked({ from, before }: RemovedSpan, lastReceived = -Infinity): number {
+    if (before === undefined) return -Infinity;
+    // An event expires by its `time`, so an event that came late can expire soon after it was received.
+    const removed = {
+      time: { ...(from !== undefined && { from: toMicros(from) }), before: toMicros(before) },
+      receiveTime: { before: toMicros(Math.max(before, lastReceived + 1)) },
+    };
+    return mayMatchKnown(filter, removed, now) ? before : -Infinity;
+  }
+
+  const shortSpans = findShortSpans(parts, restrictFilter(filter, visibility), visibility);
+  const time = Math.max(
+    endIfAsked({ before: findLongCutoff(expired, retained, visibility) }, expired.lastReceived.long),
+    ...shortSpans.map((span) => endIfAsked(span, expired.lastReceived.short)),
+  );
+  return time === -Infinity ? undefined : toMicros(time);
 }
 
-/** Like {@link findKeptSince}, but returns undefined unless the filter expressly asks for a time whose events may have expired. */
-export async function findKeptSinceIfAsked(
-  source: RetentionSource,
-  query: ReaderQuery,
-  signal: AbortSignal,
-): Promise<bigint | undefined> {
-  const { time, receiveTime } = earliestStatedTimes(query);
-  if (time === undefined && receiveTime === undefined) return undefined;
-  const keptSince = await findKeptSince(source, query, signal);
-  if (keptSince === undefined) return undefined;
-  if (time !== undefined && time < keptSince) return keptSince;
-  if (receiveTime === undefined) return undefined;
-  if (receiveTime < keptSince) return keptSince;
-  // An event expires by its `time`, so an event that came late can expire soon after it was received.
-  const floor = await source.store.logFloor(source.topic, signal);
-  const lastRemovedReceiveMs = floor.receiveTime ?? -Infinity;
-  return Number(receiveTime / 1_000n) <= lastRemovedReceiveMs ? keptSince : undefined;
+function toMicros(millis: number): bigint {
+  return BigInt(millis) * 1_000n;
 }
 
-/** In milliseconds since 1970, or -Infinity. */
-async function findLongCutoff(
-  { database, store, topic }: RetentionSource,
+function findLongCutoff(
+  { removedBefore, expiredBefore }: ExpiredTimes,
+  { hasRemovedEvents, since }: Retained,
   visibility: Visibility,
-  signal: AbortSignal,
-): Promise<number> {
-  const { removedBefore, expiredBefore } = await readExpiredTimes(database, signal);
+): number | undefined {
   // Whether the expired time had events would tell a restricted reader about those of others.
   if (!seesAllEvents(visibility) && expiredBefore !== undefined) return expiredBefore;
+  if (!hasRemovedEvents) return removedBefore;
   // Weir 0.12 and earlier removed events without recording a time.
-  const { hasRemovedEvents, since } = await store.retained(topic, signal);
-  const oldest = hasRemovedEvents ? (since ?? removedBefore ?? Date.now()) : undefined;
-  return Math.max(removedBefore ?? -Infinity, oldest ?? -Infinity);
+  return Math.max(removedBefore ?? -Infinity, since ?? removedBefore ?? Date.now());
 }
 
-/** In milliseconds since 1970, or -Infinity. Only the parts count whose removed events the query may match. */
-function findShortCutoff(parts: readonly ShortPart[], { filter, now, visibility }: ReaderQuery): number {
-  const end = filter && timeBounds(filter, now).before;
-  const visible = restrictFilter(filter, visibility);
+/** Only the parts count whose removed sources and types the filter may match. */
+function findShortSpans(
+  parts: readonly ShortPart[],
+  visible: Filter | undefined,
+  visibility: Visibility,
+): RemovedSpan[] {
   const matching = parts.filter(({ pattern, removedTypes: types }) =>
     mayMatchEvents(visible, { pattern, types }),
   );
+  if (seesAllEvents(visibility))
+    return matching.map(({ from, removedBefore }) => ({ from, before: removedBefore }));
   // A restricted reader learns only that a type which it may read has expired, and not when others had such events.
   const patterns = new Set(matching.map(({ pattern }) => pattern));
-  const spans = seesAllEvents(visibility)
-    ? matching.map(({ from, removedBefore }) => ({ from, before: removedBefore }))
-    : parts
-        .filter(({ pattern }) => patterns.has(pattern))
-        .map(({ from, expiredBefore }) => ({ from, before: expiredBefore }));
-  const overlapping = spans.filter(({ from }) => end === undefined || BigInt(from) * 1_000n < end);
-  return Math.max(...overlapping.map(({ before }) => before ?? -Infinity));
+  return parts
+    .filter(({ pattern }) => patterns.has(pattern))
+    .map(({ from, expiredBefore }) => ({ from, before: expiredBefore }));
 }

@@ -22,6 +22,7 @@ import { createReadRunner, type ReadsOptions } from "./reads.ts";
 import { readSummaries, summarize } from "./summaries.ts";
 import { workOf } from "../tenants/work.ts";
 import { fromMicros, shownTo, toEventMessage, viewOf, withPreview } from "../rpc/mappers.ts";
+import { type WaitForStoring } from "./wait-for-storing.ts";
 
 /** Dependencies of SearchService. */
 export interface SearchServiceOptions
@@ -34,6 +35,7 @@ export interface SearchServiceOptions
   readonly facetExtensions: readonly string[];
   /** The events topic and the consumer group that stores it, for GetEventJourney. */
   readonly log: Pick<JourneyOptions, "admin" | "topic" | "partitions" | "group">;
+  readonly waitForStoring: WaitForStoring;
   readonly outboxes: JourneyOptions["outboxes"];
   readonly waits: Pick<WaitForEventOptions, "progress" | "capacity" | "stopping">;
 }

@@ -50,7 +50,7 @@ export function listChecks(
     checkpointAges,
   };
   return [
-    { name: "restore", isProgress: true, run: () => checkHold(database) },
+    { name: "restore", isProgress: true, run: (signal) => checkHold(storing, signal) },
     { name: "storing", isProgress: true, run: (signal) => checkStoring(storing, signal) },
     { name: "partitions", isProgress: true, run: () => checkPartitions(eventLog, logTimeoutMs(database)) },
     { name: "compaction", isProgress: true, run: () => checkCompaction(eventLog, logTimeoutMs(database)) },
@@ -74,7 +74,7 @@ export function listChecks(
     { name: "deliver role", needsWrites: true, run: (signal) => checkDeliverRole(queueDatabase, signal) },
     { name: "consumers", needsWrites: true, run: (signal) => checkConsumers(storing, signal) },
     { name: "dead letters", run: () => checkDeadLetters(context) },
-    { name: "outboxes", run: () => checkOutboxes(context) },
+    { name: "outboxes", run: (signal) => checkOutboxes(context, signal) },
     { name: "sources", scope: "sources.read", run: (signal) => checkSources(database, signal) },
     { name: "key expiry", run: () => checkKeys(database, maxListed) },
     { name: "node", run: () => Promise.resolve(checkNode()) },

@@ -1,40 +1,32 @@
 import { formatConsumerName } from "#core/consumers/name.ts";
-import { type Admin } from "#event-log/log.ts";
-import { countDeletedUnread } from "#postgres/consumers/log-partitions.ts";
-import { listLossPeriods, type LossPeriod } from "#postgres/accounting/loss-periods.ts";
-import { isDifferentLog } from "#postgres/consumers/claims.ts";
+import { describeIndexLosses, type IndexLoss } from "#event-store/index.ts";
+import { type LossPeriod } from "#postgres/accounting/loss-periods.ts";
 import { type Action } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { describeAccepted, describeCause } from "../accounting/describe-loss.ts";
-import { type GroupSnapshot, type SnapshotSources } from "../consumers/snapshot.ts";
-import { abortable } from "../http/deadlines.ts";
+import { findLosses, judgeLog, type LossSources } from "../accounting/losses.ts";
+import { type GroupSnapshot } from "../consumers/snapshot.ts";
 import { type StatusFinding } from "./finding.ts";
 
-/** What {@link findLosses} reads. */
-export interface LossSources extends SnapshotSources {
-  readonly admin: SnapshotSources["admin"] & Pick<Admin, "hasTopic">;
-}
-
-const LOG_TIMEOUT_MS = 1_000;
-
-/** Finds the losses of the events topic that nobody has acknowledged. */
-export async function findLosses(
+/** Describes the losses of the event log and of OpenSearch. */
+export async function checkLosses(
   sources: LossSources,
   snapshot: GroupSnapshot,
   signal: AbortSignal,
 ): Promise<StatusFinding[]> {
-  const { database, topic } = sources;
-  const state = await stateOfLog(sources, snapshot);
-  const periods = await listLossPeriods(database, { topic, isLogGone: state !== "same" }, signal);
-  const deleted =
-    state === "same" ? await countDeletedUnread(database, topic, snapshot.log?.ranges, signal) : 0n;
+  const log = await judgeLog(sources, snapshot.checkpoints, snapshot.log?.ranges);
+  const { periods, deletedRecords, indices } = await findLosses(sources, signal, log);
   return [
-    ...periods
-      .filter(({ acknowledgedAt }) => acknowledgedAt === undefined)
-      .map((period) => describeLoss(sources, period, state === "deleted")),
-    ...(deleted > 0n ? [describeOngoingLoss(topic, deleted)] : []),
+    ...periods.map((period) => describeLoss(sources, period, log.identity === "deleted")),
+    ...(deletedRecords > 0n ? [describeOngoingLoss(sources.topic, deletedRecords)] : []),
+    ...(indices.length > 0 ? [describeStoreLoss(indices)] : []),
   ];
+}
+
+function describeStoreLoss(indices: readonly IndexLoss[]): StatusFinding {
+  const text = { title: "Stored events are lost", ...describeIndexLosses(indices) };
+  return { code: "STORED_EVENTS_LOST", status: "problem", resource: "", check: "event store", ...text };
 }
 
 /** The loss gets its period only when the group moves past it, and can grow until then. */
@@ -49,23 +41,6 @@ function describeOngoingLoss(topic: string, records: bigint): StatusFinding {
       `Kafka has deleted records of ${topic} that were not stored: up to ${records.toLocaleString("en")} so far. ` +
       "Get the consumer group running, so that it stores the remaining events and records the loss.",
   };
-}
-
-/** A log that cannot be read counts as the same. /readyz reports that the log is unavailable. */
-async function stateOfLog(
-  { admin, topic }: LossSources,
-  { log, checkpoints }: GroupSnapshot,
-): Promise<"same" | "replaced" | "deleted"> {
-  const own = checkpoints.filter((each) => each.topic === topic);
-  if (log !== undefined) {
-    const isReplaced = own.some(({ partition, logId }) =>
-      isDifferentLog(logId, log.ranges.get(partition)?.topicId),
-    );
-    return isReplaced ? "replaced" : "same";
-  }
-  if (own.length === 0) return "same";
-  const exists = abortable(admin.hasTopic(topic), AbortSignal.timeout(LOG_TIMEOUT_MS));
-  return (await exists.catch(() => true)) ? "same" : "deleted";
 }
 
 function describeLoss({ group, topic }: LossSources, period: LossPeriod, isDeleted: boolean): StatusFinding {

@@ -3,21 +3,27 @@ import { StoreUnavailableError } from "#core/store/store.ts";
 import { rootCause, ThrottledError } from "#event-log/errors.ts";
 import { type Admin } from "#event-log/log.ts";
 import { within } from "#event-log/waiting.ts";
-import { describeIndexLosses, listIndexLosses, type StoreProvider } from "#event-store/index.ts";
+import { type StoreProvider } from "#event-store/index.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Action } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
-import { type GroupLog, type GroupSnapshot, logTimeoutMs, takeSnapshot } from "../consumers/snapshot.ts";
+import {
+  type GroupLog,
+  type GroupSnapshot,
+  logTimeoutMs,
+  type SnapshotSources,
+  takeSnapshot,
+} from "../consumers/snapshot.ts";
 import { type CheckpointAges } from "./checkpoint-ages.ts";
 import { type StatusFinding, type Report } from "./finding.ts";
-import { findLosses, type LossSources } from "./losses.ts";
+import { checkLosses } from "./losses.ts";
 import { ago, formatWait, STOPPED_AFTER_MS } from "./problem.ts";
 
 /** What {@link checkStoring} reads. */
-export interface StoringSources extends LossSources {
-  readonly admin: LossSources["admin"] & Pick<Admin, "offsetAt">;
+export interface StoringSources extends SnapshotSources {
+  readonly admin: SnapshotSources["admin"] & Pick<Admin, "hasTopic" | "offsetAt">;
   readonly checkpointAges: CheckpointAges;
 }
 
@@ -29,20 +35,9 @@ const BLOCKED = "Another producer's open transaction holds the events back until
 /** Finds the losses of the event log and of OpenSearch, and partitions that store nothing although events wait. */
 export async function checkStoring(sources: StoringSources, signal: AbortSignal): Promise<Report> {
   const snapshot = await takeSnapshot(sources, sources.group, signal);
-  const losses = [
-    ...(await findLosses(sources, snapshot, signal)),
-    ...(await findStoreLosses(sources.database)),
-  ];
+  const losses = await checkLosses(sources, snapshot, signal);
   const { findings, unchecked } = await findStalls(sources, snapshot, await sources.checkpointAges(signal));
   return { findings: [...losses, ...findings], summaries: [], unchecked };
-}
-
-/** It reads only PostgreSQL, so that the problem lasts while OpenSearch is unavailable. */
-async function findStoreLosses(database: Database): Promise<StatusFinding[]> {
-  const losses = await listIndexLosses(database.pool);
-  if (losses.length === 0) return [];
-  const text = { title: "Stored events are lost", ...describeIndexLosses(losses) };
-  return [{ code: "STORED_EVENTS_LOST", status: "problem", resource: "", check: "event store", ...text }];
 }
 
 /** Finds OpenSearch indices that are lost, closed, blocked or another installation's, or whose settings lose events. */

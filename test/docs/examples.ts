@@ -87,7 +87,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       before: `weir publish --source /api --type api.request --ext tenant=acme --wait \\
         --data '{"route": "/orders", "ms": 12, "user": "ann", "units": 3}'`,
       // Other pages publish orders without an amount.
-      replace: { "--by data.currency": "--by data.currency || [ $? = 4 ]" },
+      replace: { "--by data.currency": "--by data.currency || [ $? = 4 ]", "2026-11-01": "now-1h" },
       prints:
         /^data\.currency +EVENTS +SUM[^]*^EUR +\d+ +\d[^]*^\/orders +1 +12 +12 +12$[^]*^month +EVENTS +DISTINCT[^]*^subject +EVENTS.* LATEST +DATA/m,
     },

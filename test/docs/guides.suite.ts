@@ -137,7 +137,8 @@ function declareTests(pages: readonly string[]): void {
     env["WEIR_TOKEN"] = (await bash("weir token")).output.trim();
 
     // The dead letter that docs/operating/dead-letters.md names: the first record of partition 1.
-    const event = '{"source": "/billing", "id": "invoice-42", "type": ';
+    // Without a type, it would make the sums of other pages incomplete.
+    const event = '{"source": "/billing", "id": "invoice-42", "type": "invoice.sent", "data": ';
     if (pages.includes("docs/operating/dead-letters.md"))
       await publish({ brokers: settings["WEIR_KAFKA_BROKERS"]!, topic: "weir.events.v1" }, [
         {

@@ -105,6 +105,13 @@ describe.each(["operator", "narrow", "tenant", "viewer"] as const)("for the toke
     },
   );
 
+  test("a sum without a start lacks the expired telemetry only if it may match it", async () => {
+    expect((await sum(callers[name], "type = reading")).keptSince).toBeGreaterThan(MONTH);
+    // A restricted token is always told the start of the long retention, which is 13 months ago.
+    const ofLong = name === "operator" ? undefined : expect.toSatisfy((time: number) => time < MONTH);
+    expect(await sum(callers[name], "type = order")).toMatchObject({ count: 1, keptSince: ofLong });
+  });
+
   test.each([
     `receive_time >= now-1h`,
     `receive_time >= now-1h time < "${AFTER_OLD}"`,

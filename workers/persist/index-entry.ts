@@ -20,7 +20,7 @@ export function toIndexEntry(
   letter: DeadLetterReceipt,
 ): DeadLetteredRecord {
   const { topic, partition, offset, timestamp, value } = record;
-  const conflict = reason === "CONFLICT" ? decodeRecord(record) : undefined;
+  const decoded = reason === "CONFLICT" || reason === "UNPERSISTABLE" ? decodeRecord(record) : undefined;
   return {
     position: { topic, partition, offset },
     reason,
@@ -32,7 +32,7 @@ export function toIndexEntry(
     attributes: readAttributes(record),
     replayOf: replayedFrom(record.headers),
     principal: principalOf(record),
-    tenant: conflict?.ok ? tenantOf(conflict.value.event) : undefined,
+    tenant: decoded?.ok ? tenantOf(decoded.value.event) : undefined,
     letter: letter.position,
   };
 }

@@ -17,9 +17,11 @@ export { PERIOD_MS, TIME_UNITS, type TimeUnit } from "#core/aggregate/names.ts";
 export const NO_VALUE = "(none)";
 
 const STORING_BEHIND =
-  "Some accepted events may not be stored yet, and only stored events are counted. Check `weir status`, and try again.";
+  "Some events may not be stored yet, because they wait in the event log or in an outbox. Only stored events are counted. Check `weir status`, and try again.";
 const MAY_BE_LOST =
   "Some accepted events were skipped or may be lost, so they are not counted. `weir status` tells an operator what to do.";
+const DEAD_LETTERS =
+  "Some matching events may be dead letters or poisoned outbox entries, which are not counted. `weir status` tells an operator what to do.";
 
 /** Beyond this many decimal places, one sum does not make the others longer. */
 const MAX_PADDING = 6;
@@ -106,8 +108,16 @@ export function payloadTextOf({ dataJson, dataText, dataBase64 }: PlainEvent): s
   return dataJson ?? dataText ?? dataBase64 ?? "";
 }
 
-/** Says why a result may be incomplete, in a sentence or two for each reason. */
-export function describeGaps(stats: Stats, query: StatsQuery): string[] {
+/**
+ * Says why a result may be incomplete, in a sentence or two for each reason.
+ *
+ * @param howToStartAt tells the user how to make a query start at a time.
+ */
+export function describeGaps(
+  stats: Stats,
+  query: StatsQuery,
+  howToStartAt: (time: string) => string = () => "start there",
+): string[] {
   const { missing, notNumbers, erased, possiblyErased, keptSince, percentileError = 0 } = stats;
   if (stats.complete) return [];
   const numberFields = new Set(NUMBER_KEYS.flatMap((key) => query[key] ?? []));
@@ -121,6 +131,7 @@ export function describeGaps(stats: Stats, query: StatsQuery): string[] {
   return [
     ...(stats.storingBehind ? [STORING_BEHIND] : []),
     ...(stats.mayBeLost ? [MAY_BE_LOST] : []),
+    ...(stats.deadLetters ? [DEAD_LETTERS] : []),
     ...some(missing, "event has", "events have", `no ${[...allFields].join(" or ")}${uncountable}.`),
     ...some(
       notNumbers,
@@ -152,7 +163,7 @@ export function describeGaps(stats: Stats, query: StatsQuery): string[] {
     ...(keptSince === undefined
       ? []
       : [
-          `Retention may have removed events from before ${keptSince.toISOString()}. To leave that time out, start there.`,
+          `Retention may have removed events from before ${keptSince.toISOString()}. To leave that time out, ${howToStartAt(keptSince.toISOString())}.`,
         ]),
   ];
 }

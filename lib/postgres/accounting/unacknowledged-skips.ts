@@ -13,7 +13,7 @@ export const IS_UNACKNOWLEDGED_SKIP =
 const RECORDS = "coalesce(sum(to_offset - from_offset), 0)";
 
 /** SQL: how many records the unacknowledged skips have, at most. */
-export const UNACKNOWLEDGED_RECORDS: string = `(select ${RECORDS} from consumer.skip where ${IS_UNACKNOWLEDGED_SKIP})`;
+const UNACKNOWLEDGED_RECORDS = `(select ${RECORDS} from consumer.skip where ${IS_UNACKNOWLEDGED_SKIP})`;
 
 /** Returns how many records were skipped and neither stored later nor acknowledged, at most. */
 export async function countSkippedRecords(db: Database, signal: AbortSignal): Promise<bigint> {

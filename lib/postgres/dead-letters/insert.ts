@@ -45,7 +45,7 @@ export interface DeadLetteredRecord {
   readonly replayOf?: DeadLetterIdentity | undefined;
   /** The subject of the sender's token, if the record has one. */
   readonly principal: string | undefined;
-  /** Only a conflict has it: the tenant of its event, if that has one. */
+  /** Only a valid event has it: its tenant, if it has one. */
   readonly tenant?: string | undefined;
   /** The position of the dead letter in the dead-letter topic. */
   readonly letter: LogPosition;

@@ -5,12 +5,9 @@ import { type Database } from "../db/pool.ts";
 
 const IS_UNACKNOWLEDGED = "resend_since is not null and acknowledged_at is null";
 
-/** SQL: whether a restore has taken the event log back, and no operator has acknowledged the loss since. */
-export const HAS_UNACKNOWLEDGED_RESTORE: string = `exists (select from admin.restore where ${IS_UNACKNOWLEDGED})`;
-
-/** See {@link HAS_UNACKNOWLEDGED_RESTORE}. */
+/** Whether a restore has taken the event log back, and no operator has acknowledged the loss since. */
 export async function hasUnacknowledgedRestore(db: Database): Promise<boolean> {
-  const { rowCount } = await db.pool.query(`select where ${HAS_UNACKNOWLEDGED_RESTORE}`);
+  const { rowCount } = await db.pool.query(`select from admin.restore where ${IS_UNACKNOWLEDGED} limit 1`);
   return rowCount === 1;
 }
 

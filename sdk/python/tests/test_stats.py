@@ -76,9 +76,10 @@ def test_it_joins_the_parts_of_a_result_and_drops_those_of_a_failed_attempt(stat
 
 def test_it_says_why_a_result_is_incomplete(stats: Stats, proxy: Proxy) -> None:
     reasons = '"mayBeLost": true, "storingBehind": true, "possiblyErased": 2, "keptSince": "2026-11-01T00:00:00Z"'
-    proxy.faults["AggregateEvents"] += [stream(f'{{"result": {{{reasons}}}}}')]
+    proxy.faults["AggregateEvents"] += [stream(f'{{"result": {{{reasons}, "deadLetters": true}}}}')]
     result = stats()
     assert (result.complete, result.may_be_lost, result.storing_behind) == (False, True, True)
+    assert result.dead_letters
     assert (result.possibly_erased, result.kept_since) == (2, datetime(2026, 11, 1, tzinfo=UTC))
 
 

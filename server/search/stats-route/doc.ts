@@ -100,8 +100,15 @@ const RESULT: Readonly<Record<string, Schema>> = {
   groupCount: described("integer", "The number of groups, including those that `limit` leaves out."),
   percentileError: described("number", "0, or the bound of the percentiles' relative error."),
   possiblyErased: described("integer", "How many other erased events may have matched."),
-  storingBehind: described("boolean", "Whether accepted events may not have been stored yet."),
+  storingBehind: described(
+    "boolean",
+    "Whether accepted events may not have been stored yet, or an outbox is behind.",
+  ),
   mayBeLost: described("boolean", "Whether Weir knows of skipped or lost events that nobody has dealt with."),
+  deadLetters: described(
+    "boolean",
+    "Whether an unresolved dead letter or a poisoned outbox entry may belong to the result.",
+  ),
   keptSince: {
     ...described("string", "Set if retention may have removed matching events from before this time."),
     format: "date-time",

@@ -90,6 +90,7 @@ function summaryOf(result: AggregateResult, request: AggregateEventsRequest): Me
     possiblyErased: Number(result.possiblyErased),
     storingBehind,
     mayBeLost,
+    deadLetters: result.deadLetters,
     ...(keptSince && { keptSince: timestampDate(keptSince) }),
     ...(timeZone !== "" && { timeZone }),
   };

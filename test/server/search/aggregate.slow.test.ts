@@ -391,7 +391,7 @@ describe("after an erasure", () => {
   );
 });
 
-test("retention makes a result incomplete only if the filter starts or ends before what it has removed", async () => {
+test("retention makes a result incomplete unless the filter starts after what it has removed", async () => {
   const keptSince = async (caller: Clients, start: string) => {
     const result = await aggregate(caller, { filter: `source = shop ${start && `time >= "${start}"`}` });
     expect(result.complete).toBe(result.keptSince === undefined);
@@ -407,7 +407,7 @@ test("retention makes a result incomplete only if the filter starts or ends befo
   const first = await startConfirmedWorker(site.weir, retention);
   await expect.poll(() => keptSince(site.acme, daysAgo(300)), soon).toBeDefined();
   const ofTenant = await keptSince(site.acme, daysAgo(300));
-  expect(await keptSince(site.operator, daysAgo(300))).toBeUndefined();
+  for (const start of ["", daysAgo(300)]) expect(await keptSince(site.operator, start)).toBeUndefined();
   await first.stop();
 
   await site.publish(order("old", "old", {}, { tenant: "other", time: daysAgo(50) }));
@@ -421,15 +421,23 @@ test("retention makes a result incomplete only if the filter starts or ends befo
   expect(await keptSince(site.operator, daysAgo(51))).toBeGreaterThan(TODAY - 50 * DAY_MS);
   expect(await keptSince(site.acme, daysAgo(300))).toBe(ofTenant);
   const env = { WEIR_URL: site.weir.baseUrl, WEIR_TOKEN: viewerToken };
-  expect(await runWithEnv(env, ["stats", "--since", daysAgo(300)])).toMatchObject({
-    code: 4,
-    stdout: expect.stringContaining(`events from before ${new Date(ofTenant!).toISOString()}`) as string,
-  });
+  const since = new Date(ofTenant!).toISOString();
+  for (const args of [[], ["--since", daysAgo(300)]])
+    expect(await runWithEnv(env, ["stats", ...args])).toMatchObject({
+      code: 4,
+      stdout: expect.stringContaining(
+        `events from before ${since}. To leave that time out, use --since ${since}.`,
+      ) as string,
+    });
+  expect(await runWithEnv(env, ["stats", "--since", since])).toMatchObject({ code: 0 });
   for (const caller of [site.operator, site.acme]) {
-    const until = (time: string) => aggregate(caller, { filter: `source = shop time < "${time}"` });
-    expect(await until(daysAgo(51))).toMatchObject({ complete: false, keptSince: expect.anything() });
-    expect(await until(daysAgo(6))).toMatchObject({ complete: true });
+    const ask = (times: string, request: Request = {}) =>
+      aggregate(caller, { ...request, filter: `source = shop ${times}` });
+    const incomplete = { complete: false, keptSince: expect.anything() };
+    for (const times of ["", `time < "${daysAgo(51)}"`, `time < "${daysAgo(6)}"`, "receive_time >= now-1h"])
+      expect(await ask(times), times).toMatchObject(incomplete);
+    expect(await ask("", { latest: true })).toMatchObject(incomplete);
+    for (const times of [`time >= "${daysAgo(6)}"`, `NOT time < "${daysAgo(6)}"`, "receive_time >= now"])
+      expect(await ask(times), times).toMatchObject({ complete: true });
   }
-  for (const caller of [site.operator, site.acme])
-    for (const start of ["", daysAgo(6)]) expect(await keptSince(caller, start)).toBeUndefined();
 });

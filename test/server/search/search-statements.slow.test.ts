@@ -91,7 +91,7 @@ async function serve(
             outboxes: { search: () => Promise.resolve({ entries: [], unavailable: [] }) },
             database,
             store: createEventStore(database),
-            mayHaveLost: () => Promise.resolve(false),
+            findUnstored: () => Promise.resolve({ storingBehind: false, mayBeLost: false, deadLetters: [] }),
             mayHaveErased: () => Promise.resolve(false),
             leaseMemory: createAggregateMemory(false),
             keptSince: () => Promise.resolve(undefined),

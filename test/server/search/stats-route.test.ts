@@ -170,6 +170,7 @@ test("returns the first rows, and the totals of all groups", async () => {
     possiblyErased: 0,
     storingBehind: false,
     mayBeLost: false,
+    deadLetters: false,
   });
 });
 

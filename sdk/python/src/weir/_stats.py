@@ -105,11 +105,13 @@ class Stats(Totals):
     possibly_erased: int
     """How many other erased events may have matched before erasure removed the fields that the filter tests."""
     kept_since: datetime | None
-    """Set if the filter starts or ends before this time, and retention may have removed events from before it."""
+    """Set if retention may have removed events before this time, and the filter starts earlier or has no start."""
     storing_behind: bool
-    """Whether events that were accepted before the call may not have been stored yet."""
+    """Whether events that were accepted before the call may not have been stored yet, or an outbox is behind."""
     may_be_lost: bool
     """Whether Weir knows of skipped or lost events that no operator has dealt with. They may be any events."""
+    dead_letters: bool
+    """Whether an unresolved dead letter or a poisoned outbox entry may belong to the result."""
 
 
 class StatsCall:
@@ -205,6 +207,7 @@ def to_stats(result: AggregateResult, groups: list[StatsGroup]) -> Stats:
         kept_since=None if result.kept_since is None else to_datetime(result.kept_since),
         storing_behind=result.storing_behind,
         may_be_lost=result.may_be_lost,
+        dead_letters=result.dead_letters,
     )
 
 
