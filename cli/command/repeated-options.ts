@@ -39,6 +39,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   filter: ", and join the conditions with AND or OR: --filter '(A) AND (B)'",
   containing: ", and start one erasure for each text",
   "kept-query-parameters": COMMAS,
+  numbers: COMMAS,
   "retry-statuses": COMMAS,
   scope: COMMAS,
   types: COMMAS,

@@ -26,6 +26,7 @@ const MAX_INT32 = 2 ** 31 - 1;
 export function readStatsQuery(query: URLSearchParams): AggregateEventsRequest {
   const fields = createRequestFields();
   for (const name of new Set(query.keys())) fields.check(name, problemOfParameter(name, query));
+  fields.check("filter", problemOfVariable(query.get("filter") ?? ""));
   const timeZone = withPlusSign(query.get("tz") ?? "");
   const request = create(AggregateEventsRequestSchema, {
     filter: withRange(query.get("filter") ?? "", readRange(query, timeZone, fields)),
@@ -50,6 +51,14 @@ function problemOfParameter(name: string, query: URLSearchParams): string | unde
     return `Unknown parameter. ${meant === undefined ? `Use ${NAMES.join(", ")}.` : `Did you mean ${meant}?`}`;
   }
   return query.getAll(name).length > 1 && !REPEATED.includes(name) ? "Give it only once." : undefined;
+}
+
+/** A Grafana variable that was not expanded is a valid value that matches nothing, so an alert on it would never fire. */
+function problemOfVariable(filter: string): string | undefined {
+  const parts = filter.matchAll(/"(?:[^"\\]|\\.)*"?|'(?:[^'\\]|\\.)*'?|(?<variable>\$\{[\w.:]+\})/gs);
+  const variable = parts.find(({ groups }) => groups!["variable"] !== undefined)?.[0];
+  if (variable === undefined) return undefined;
+  return `The variable ${quote(variable)} was not expanded. An alert rule has no dashboard variables, so write the values instead. To match this text, put it in quotes.`;
 }
 
 /**

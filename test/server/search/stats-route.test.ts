@@ -219,6 +219,7 @@ test.each([
   [`since=${TODAY}`, 0],
   [`since=${TODAY}&tz=Asia/Tokyo`, 7],
   ["since=now-2d&until=now+1h", 7],
+  ['filter=subject != "${route}" type=paid', 2],
   [`filter=type=paid OR type=private&since=${at(11)}`, 1],
 ])("%s selects %i events", async (query, count) => {
   expect((await get(query)).body).toMatchObject({ count });
@@ -234,6 +235,7 @@ test.each([
   ["since=now&until=now-1h", "until: Must be later than since."],
   ["since=2026-11-01&tz=browser", "Unknown time zone"],
   ["filter=type=a) OR (type=b&since=now-1h", "filter: At 6"],
+  ["filter=data.route = ${route:doublequote}", "was not expanded"],
   ["by=2m", "Cannot group by"],
   ["percentile_of=data.ms&percentiles=p95", "percentiles: Use numbers"],
   ["latest=no", "latest: Use true or false."],
