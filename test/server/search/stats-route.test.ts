@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 
 import { parseDuration } from "#frontend/duration.ts";
@@ -327,15 +328,26 @@ describe("as a call of AggregateEvents", () => {
 });
 
 // It comes last, because the other tests count all events.
-test("the manual's Grafana panel gets 70 routes over seven days", { tags: "slow" }, async () => {
-  const routes = Array.from({ length: 70 }, (_, index) => `/${10 + index}`);
-  const minutes = Array.from({ length: 7 * 24 }, (_, hour) => (hour - 7 * 24) * 60);
-  const points = minutes.flatMap((minute) => routes.map((route, ms) => ({ minute, route, ms })));
-  const events = points.map(({ minute, route, ms }) => request(minute, JSON.stringify({ route, ms })));
-  for (let start = 0; start < events.length; start += 256)
-    await site.publish(...events.slice(start, start + 256));
-  // Infinity makes a series for each route only if the rows are in time order.
-  expect(await queryPanel({ from: START - 7 * DAY_MS, to: START })).toEqual(
-    points.map(({ minute, route, ms }) => [at(minute), route, ms]),
-  );
-});
+test(
+  "the manual's Grafana panel gets 70 routes over seven days, or those of a variable",
+  { tags: "slow" },
+  async () => {
+    const routes = Array.from({ length: 70 }, (_, index) => `/${10 + index}`);
+    const minutes = Array.from({ length: 7 * 24 }, (_, hour) => (hour - 7 * 24) * 60);
+    const points = minutes.flatMap((minute) => routes.map((route, ms) => ({ minute, route, ms })));
+    const events = points.map(({ minute, route, ms }) => request(minute, JSON.stringify({ route, ms })));
+    for (let start = 0; start < events.length; start += 256)
+      await site.publish(...events.slice(start, start + 256));
+    // Infinity makes a series for each route only if the rows are in time order.
+    expect(await queryPanel({ from: START - 7 * DAY_MS, to: START })).toEqual(
+      points.map(({ minute, route, ms }) => [at(minute), route, ms]),
+    );
+
+    const [, filter] = /`(type = api\.request [^`]*doublequote[^`]*)`/.exec(readFileSync(GUIDE, "utf8"))!;
+    for (const chosen of [routes.slice(0, 1), routes.slice(1)]) {
+      const expanded = filter!.replace("${route:doublequote}", chosen.map((route) => `"${route}"`).join(","));
+      const rows = await queryPanel({ from: START - 7 * DAY_MS, to: START }, expanded);
+      expect(rows.map(([, route]) => route)).toEqual(minutes.flatMap(() => chosen));
+    }
+  },
+);
