@@ -6,6 +6,7 @@ import { jsonTextOf } from "../output/payload.ts";
 import { plural } from "../output/progress.ts";
 import { toRfc3339 } from "./time.ts";
 import { invalid, invalidField, ROWS_ADVICE } from "./record.ts";
+import { type CellOptions } from "./reading-options.ts";
 
 interface Dialect {
   readonly delimiter: string;
@@ -24,13 +25,6 @@ export interface Header extends Dialect {
 export type Cells =
   | { readonly cells: readonly string[]; readonly error?: undefined }
   | { readonly cells?: undefined; readonly error: string };
-
-/** What a file does not say about its cells. */
-export interface CellOptions {
-  readonly timeZone?: string | undefined;
-  /** The text that stands for a missing value. */
-  readonly null?: string | undefined;
-}
 
 export const UNCLOSED_QUOTE = "A quoted cell has no closing quote.";
 

@@ -3,7 +3,6 @@ import { isUtf8 } from "node:buffer";
 import { UsageError } from "../command/usage-error.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import {
-  type CellOptions,
   type Cells,
   type Header,
   isHeaderRow,
@@ -20,6 +19,7 @@ import {
   type RecordContent,
   ROWS_ADVICE,
 } from "./record.ts";
+import { type CellOptions } from "./reading-options.ts";
 
 const MAX_TITLE_LINES = 20;
 const MAX_SHOWN_CHARACTERS = 200;

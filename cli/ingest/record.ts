@@ -1,5 +1,5 @@
 import { type ParsedEvent } from "../../sdk/index.ts";
-import { type RowOptions } from "./rows/options.ts";
+import { type RowOptions } from "./reading-options.ts";
 
 /** One record of the input, which may or may not be a valid event. */
 export interface InputRecord {

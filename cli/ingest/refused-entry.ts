@@ -7,8 +7,9 @@ import { parseJsonRecord } from "./json-record.ts";
 import { invalid, type RecordContent } from "./record.ts";
 import { type NextId } from "./rows/ids.ts";
 import { interpretObject } from "./rows/object.ts";
-import { isRowOptions, type Notation, notationOf, type RowOptions } from "./rows/options.ts";
+import { isRowOptions, notationOf } from "./rows/options.ts";
 import { tableFormat } from "./rows/table.ts";
+import { type Notation, type RowOptions } from "./reading-options.ts";
 
 type Entry = Readonly<Record<string, unknown>>;
 

@@ -21,7 +21,8 @@ import { createOutageNotice, type OutageNotice, printNotice, reportIfUnreachable
 import { type InputRecord } from "./record.ts";
 import { type ReadOptions, readRecords } from "./records.ts";
 import { describeEarlierFiles } from "./refused-file.ts";
-import { addRowOptions, type RowOptions, rowOptionsOf } from "./rows/options.ts";
+import { addRowOptions, rowOptionsOf } from "./rows/options.ts";
+import { type RowOptions } from "./reading-options.ts";
 
 interface Options extends ConnectionOptions, ReadOptions {
   readonly dryRun?: true;

@@ -39,7 +39,7 @@ export function testPayloadTimes(subject: StoreUnderTest): void {
       for (const moment of [...MOMENTS, "now"]) {
         const filter = filterOf(`timestamp(data.at) ${op} ${moment}`);
         const { events } = await subject.store.page({ ...query, filter });
-        expect(offsetsOf(events), moment).toEqual(offsetsOf(matching(filter)));
+        expect(offsetsOf(events), `at ${moment}`).toEqual(offsetsOf(matching(filter)));
         matches += events.length;
       }
       expect(matches).toBeGreaterThan(MOMENTS.length);

@@ -108,7 +108,8 @@ describe.each(["operator", "narrow", "tenant", "viewer"] as const)("for the toke
   test("a sum without a start lacks the expired telemetry only if it may match it", async () => {
     expect((await sum(callers[name], "type = reading")).keptSince).toBeGreaterThan(MONTH);
     // A restricted token is always told the start of the long retention, which is 13 months ago.
-    const ofLong = name === "operator" ? undefined : expect.toSatisfy((time: number) => time < MONTH);
+    const beforeMonth = expect.toSatisfy((time: number) => time < MONTH);
+    const ofLong = name === "operator" ? undefined : beforeMonth;
     expect(await sum(callers[name], "type = order")).toMatchObject({ count: 1, keptSince: ofLong });
   });
 

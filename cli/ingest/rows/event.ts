@@ -1,7 +1,7 @@
 import { parseCloudEvent, type ParsedEvent } from "../../../sdk/index.ts";
 import { invalidField } from "../record.ts";
-import { type RowOptions } from "./options.ts";
 import { readTime } from "./time.ts";
+import { type RowOptions } from "../reading-options.ts";
 
 /** A row of a table, or a JSON object. */
 export interface Row {

@@ -1,4 +1,4 @@
-import { type Notation } from "./options.ts";
+import { type Notation } from "../reading-options.ts";
 
 const PLAIN = /^([+-]?)(?=\.?\d)(\d*)(?:\.(\d*))?([eE][+-]?\d+)?$/;
 /** The whole part of a number that has thousands separators, by decimal mark. Indian notation has groups of two. */

@@ -11,7 +11,7 @@ import { diagnoseJson } from "../json-record.ts";
 import { ENCODING_ADVICE, invalid, invalidField, type RecordContent } from "../record.ts";
 import { toEvent } from "./event.ts";
 import { type NextId } from "./ids.ts";
-import { type RowOptions } from "./options.ts";
+import { type RowOptions } from "../reading-options.ts";
 
 const MAX_SHOWN_FIELDS = 20;
 

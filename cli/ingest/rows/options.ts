@@ -5,23 +5,8 @@ import { type WeirCommand } from "../../command/command.ts";
 import { parseTimeZone } from "../../command/time-zone.ts";
 import { UsageError } from "../../command/usage-error.ts";
 import { isObject } from "../../files/exact-json.ts";
-import { type CellOptions, splitRow } from "../csv-row.ts";
-
-/** How a file writes its values. These options can also be added when a refused file is sent. */
-export interface Notation extends CellOptions {
-  readonly dateOrder?: "dmy" | "mdy" | undefined;
-  readonly decimalMark?: "point" | "comma" | undefined;
-}
-
-/** How a row becomes an event. */
-export interface RowOptions extends Notation {
-  readonly source: string;
-  readonly type: string;
-  readonly timeFrom: string;
-  readonly idFrom?: string | undefined;
-  readonly subjectFrom?: string | undefined;
-  readonly numbers?: readonly string[] | undefined;
-}
+import { splitRow } from "../csv-row.ts";
+import { type Notation, type RowOptions } from "../reading-options.ts";
 
 /** The same options as the command line has them. */
 export interface RowFlags extends Partial<RowOptions> {

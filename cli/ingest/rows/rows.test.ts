@@ -6,8 +6,8 @@ import { createChecker } from "../checker.ts";
 import { type ReadOptions, readRecords } from "../records.ts";
 import { createRowIds } from "./ids.ts";
 import { toJsonNumber } from "./number.ts";
-import { type Notation } from "./options.ts";
 import { readTime } from "./time.ts";
+import { type Notation } from "../reading-options.ts";
 
 const ROWS: ReadOptions = { rowsAsData: true, source: "/s", type: "t", timeFrom: "Sold at" };
 const AT = "2026-11-01T09:30:00Z";
@@ -251,7 +251,8 @@ test.each<[string, Notation["decimalMark"], string, string | RegExp]>([
   ["NaN", undefined, ",", /--null/],
   ["-", undefined, ",", /--null/],
 ])("the number %j with the mark %s and the delimiter %s gives %s", (cell, mark, delimiter, result) => {
+  const refusal = { error: expect.stringMatching(result) as string };
   expect(toJsonNumber(cell, mark, delimiter)).toEqual(
-    typeof result === "string" ? { number: result } : { error: expect.stringMatching(result) as string },
+    typeof result === "string" ? { number: result } : refusal,
   );
 });

@@ -8,7 +8,7 @@ import { ENCODING_ADVICE, invalid, invalidField } from "../record.ts";
 import { toEvent } from "./event.ts";
 import { type NextId } from "./ids.ts";
 import { toJsonNumber } from "./number.ts";
-import { type RowOptions } from "./options.ts";
+import { type RowOptions } from "../reading-options.ts";
 
 const MAX_SHOWN_CHARACTERS = 500;
 

@@ -1,6 +1,6 @@
 import { ROUNDED_NUMBER } from "../csv-row.ts";
 import { type TimeResult, toRfc3339 } from "../time.ts";
-import { type Notation } from "./options.ts";
+import { type Notation } from "../reading-options.ts";
 
 const MAX_LENGTH = 64;
 const MONTHS = "january february march april may june july august september october november december".split(

@@ -435,9 +435,9 @@ test("retention makes a result incomplete unless the filter starts after what it
       aggregate(caller, { ...request, filter: `source = shop ${times}` });
     const incomplete = { complete: false, keptSince: expect.anything() };
     for (const times of ["", `time < "${daysAgo(51)}"`, `time < "${daysAgo(6)}"`, "receive_time >= now-1h"])
-      expect(await ask(times), times).toMatchObject(incomplete);
+      expect(await ask(times), `with ${times}`).toMatchObject(incomplete);
     expect(await ask("", { latest: true })).toMatchObject(incomplete);
     for (const times of [`time >= "${daysAgo(6)}"`, `NOT time < "${daysAgo(6)}"`, "receive_time >= now"])
-      expect(await ask(times), times).toMatchObject({ complete: true });
+      expect(await ask(times), `with ${times}`).toMatchObject({ complete: true });
   }
 });

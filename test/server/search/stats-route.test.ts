@@ -103,7 +103,7 @@ async function queryPanel(range: TimeRange, filter?: string): Promise<unknown[][
   // Infinity sorts the parameters by name.
   query.sort();
   const reply = await reference.fetch(`${target.url}?${String(query)}`, bearer(token));
-  expect(reply.status, JSON.stringify(reply.body).slice(0, 300)).toBe(200);
+  expect(reply.status, `with ${JSON.stringify(reply.body).slice(0, 300)}`).toBe(200);
   const rows = (reply.body as Record<string, Record<string, unknown>[]>)[target.root_selector]!;
   // In a selector, a dot without a backslash leads into an object.
   const names = target.columns.map(({ selector }) => selector.split(/(?<!\\)\./)[0]!.replaceAll("\\", ""));

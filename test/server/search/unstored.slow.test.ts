@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 
 import { createUnresolvedReader } from "#postgres/dead-letters/unresolved.ts";
 
@@ -36,7 +36,7 @@ afterAll(() => stack.disposeAsync());
 afterEach(async () => {
   await shop.owner.query("truncate weir.outbox, weir.poisoned, weir.relays");
   await sql(site.weir, "delete from consumer.dead_letter; delete from admin.relayed_outbox");
-  await expect.poll(async () => (await readers.operator.stats({})).complete, SOON).toBe(true);
+  await vi.waitUntil(async () => (await readers.operator.stats({})).complete, SOON);
 });
 
 /** The tokens whose count is incomplete for this reason. It must be complete for the others. */
@@ -68,7 +68,7 @@ async function conflict(source: string, { type = "usage", tenant = "acme", subje
 test("a conflict makes the sums incomplete that it may belong to, until it is resolved", async () => {
   await conflict("/meters");
   for (const filter of ["", "source = /meters time >= now-2d", "data.units > 1", "receive_time >= now-1h"])
-    expect(await toldOf("deadLetters", filter), filter).toEqual(TOKENS);
+    expect(await toldOf("deadLetters", filter), `with ${filter}`).toEqual(TOKENS);
   const others = [
     "source = /shop",
     "type != usage",
@@ -76,7 +76,7 @@ test("a conflict makes the sums incomplete that it may belong to, until it is re
     "receive_time < now-1h",
     "ext.tenant = other",
   ];
-  for (const filter of others) expect(await toldOf("deadLetters", filter), filter).toEqual([]);
+  for (const filter of others) expect(await toldOf("deadLetters", filter), `with ${filter}`).toEqual([]);
 
   const printed = await runCli(site.weir, "stats");
   expect(printed).toMatchObject({ code: 4, stdout: expect.stringContaining("may be dead letters") });
@@ -118,7 +118,7 @@ test("100,000 dead letters of as many sources are read once, and spoil only thei
   );
   expect(await toldOf("deadLetters", "source = /devices/77777")).toEqual(["operator", "scope"]);
   for (const filter of ["source = /shop", "type = order.placed", "time >= now-1d"])
-    expect(await toldOf("deadLetters", filter), filter).toEqual([]);
+    expect(await toldOf("deadLetters", filter), `with ${filter}`).toEqual([]);
 
   await using db = openDatabase(weir.databaseUrl);
   const read = createUnresolvedReader(db, weir);
@@ -164,7 +164,7 @@ test("a poisoned entry counts like a dead letter", async () => {
     with moved as (delete from weir.outbox returning *) insert into weir.poisoned select * from moved`);
   await expect.poll(() => toldOf("deadLetters"), SOON).toEqual(["operator", "scope", "tenant"]);
   for (const filter of ["source = /meters", "time < now-1h", "receive_time < now-1h"])
-    expect(await toldOf("deadLetters", filter), filter).toEqual([]);
+    expect(await toldOf("deadLetters", filter), `with ${filter}`).toEqual([]);
   await shop.owner.query("update weir.poisoned set occurred_at = 'infinity'");
   await expect.poll(() => toldOf("deadLetters", "time < now-1h"), SOON).toContain("operator");
 });
