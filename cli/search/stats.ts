@@ -74,7 +74,7 @@ export function define(command: WeirCommand): void {
     .option("--latest", "add each group's newest matching event, with its data")
     .option(
       "--by <field>",
-      "group by a field, such as data.currency, or by minute, 5m, 10m, 15m, 30m, hour, day, week or month; repeat for up to three",
+      "group by a field, such as data.currency or 'data.lines[*].sku', or by minute, 5m, 10m, 15m, 30m, hour, day, week or month; repeat for up to three",
       repeated,
     )
     .option(

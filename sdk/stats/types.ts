@@ -22,7 +22,8 @@ export interface StatsQuery {
   readonly latest?: boolean | undefined;
   /**
    * Up to three fields to group by, such as "type" or "data.currency", or a period of the event's time: "minute", "5m",
-   * "10m", "15m", "30m", "hour", "day", "week" or "month".
+   * "10m", "15m", "30m", "hour", "day", "week" or "month". A path with `[*]`, such as "data.lines[*].sku", puts each element
+   * of the array into its own group. The fields to compute with must then be inside those elements.
    */
   readonly by?: readonly string[] | undefined;
   /**
@@ -89,7 +90,7 @@ export interface StatsGroup<Latest = PlainEvent> extends StatsTotals {
   readonly key: readonly (string | null)[];
   /**
    * A filter that narrows the query's events to this group. It is undefined if a value is too long for a filter, like a
-   * number of over 38 digits.
+   * number of over 38 digits. It is also undefined if an element's key is null or "{…}", or `by` has two fields of the elements.
    */
   readonly filter: string | undefined;
   /** The newest event, if the query has `latest`. It is absent if it expired or was erased out of this group during the call. */

@@ -60,6 +60,7 @@ const QUESTIONS: readonly (readonly [filter: string, request: AggregateRequest])
     'data.v IN (7, 0.1, "n/a", null) OR type NOT IN (paid, sent)',
     { groupBy: ["data.country"], sum: "data.v" },
   ],
+  ["data.v[*] > 1", { groupBy: ["data.v[*]", "type"], sum: "data.v[*]" }],
   ["type = none", { sum: "data.v" }],
 ];
 

@@ -88,6 +88,8 @@ function toChart(
       };
     });
   // Series are often in different units, such as currencies, so only counts are stacked.
-  const data = { times, intervalMs, series, isLines: value !== "count" };
+  // With a path through an array, an event can be in several series, so a stack of counts would be too high.
+  const isLines = value !== "count" || by.some((field) => field.includes("[*]"));
+  const data = { times, intervalMs, series, isLines };
   return { data, timeZone: chartZone, seriesCount: all.length };
 }

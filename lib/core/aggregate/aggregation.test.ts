@@ -2,8 +2,9 @@ import { expect, test } from "vitest";
 
 import { toErased } from "../erasures/erased.ts";
 import { TENANT_FIELDS } from "../filter/field.ts";
-import { type Sketch, stored } from "../testing/event-sketch.ts";
+import { filterOf, type Sketch, stored } from "../testing/event-sketch.ts";
 import { Aggregation } from "./aggregation.ts";
+import { checkArrayConditions } from "./arrays.ts";
 import { type AggregateRequest, planAggregation } from "./query.ts";
 import { describeGroup } from "./result.ts";
 import { sortedGroups, summaryOf, totalsOfAll } from "../testing/aggregation.ts";
@@ -144,6 +145,75 @@ test("reads every element of an array and every field, and counts an event once"
       events.map((data) => ({ data })),
     ),
   ).toMatchObject({ count: 2, sum: "3", missing: 1, notNumbers: 1 });
+});
+
+const SKU = "data.lines[*].sku";
+const CENTS = "data.lines[*].cents";
+const REVENUE = { groupBy: [SKU], sum: CENTS };
+const orderOf = (...lines: unknown[]): Sketch => ({ data: JSON.stringify({ lines }) });
+
+test("grouping by elements adds each value to its own element's group, and counts an event once in each", () => {
+  const result = addUp({ ...REVENUE, distinct: CENTS }, [
+    orderOf({ sku: "cola", cents: 100 }, { sku: "chips", cents: 500 }, { sku: "cola", cents: 20 }),
+    orderOf({ sku: "cola" }, { cents: 7 }, { sku: "cola", cents: 100 }, { sku: "chips", cents: "free" }),
+    orderOf({ sku: ["nested"], cents: 3 }),
+    orderOf(),
+  ]);
+  expect(result).toMatchObject({ count: 4, sum: "730", missing: 2, notNumbers: 1, distinct: 6 });
+  expect(result.groups.map((each) => [...each.key, each.count, each.sum, each.missing, each.filter])).toEqual(
+    [
+      ["chips", 2, "500", 0, `${SKU} = "chips"`],
+      ["cola", 2, "220", 1, `${SKU} = "cola"`],
+      [null, 2, "7", 1, undefined],
+      ["{…}", 1, "3", 0, undefined],
+    ],
+  );
+});
+
+test("elements can be grouped by several of their fields and by their event's, and can have arrays of their own", () => {
+  const { groups } = addUp(
+    { groupBy: [SKU, "subject", "data.lines[*].size"], sum: "data.lines[*].taxes[*]" },
+    [
+      {
+        ...orderOf({ sku: "cola", size: "S", taxes: [1, 2] }, { sku: "tea", size: "L", taxes: [10] }),
+        subject: "ann",
+      },
+    ],
+  );
+  // A filter for cola in the size L would match this event, so these groups have none.
+  expect(groups.map(({ key, sum, filter }) => [...key, sum, filter])).toEqual([
+    ["tea", "ann", "L", "10", undefined],
+    ["cola", "ann", "S", "3", undefined],
+  ]);
+});
+
+function refusalOf(filter: string, request: AggregateRequest): string | undefined {
+  const result = checkArrayConditions(filterOf(filter), start(request).plan);
+  return result.ok ? undefined : result.violations[0].description;
+}
+
+test.each<[string, AggregateRequest, string]>([
+  [`${SKU} = cola`, { sum: CENTS }, `weir stats '${SKU} = "cola"' --by '${SKU}' --sum '${CENTS}'`],
+  [`${SKU} = "it's"`, { distinct: CENTS }, String.raw`"it'\''s"' --by '${SKU}' --distinct '${CENTS}'`],
+  [`type = a OR ${SKU} != cola`, { groupBy: ["day"], avg: CENTS }, `--by day --by '${SKU}' --avg '${CENTS}'`],
+  [`${SKU}:*`, { percentileOf: CENTS, max: "data.total" }, `--by '${SKU}' --percentile-of '${CENTS}'`],
+  [`number(${CENTS}) > 5`, REVENUE, `--by '${SKU}' --by '${CENTS}' --sum '${CENTS}'`],
+  [`${SKU} = ${"x".repeat(400)}`, { sum: CENTS }, `weir stats FILTER --by '${SKU}' --sum '${CENTS}'`],
+  ["data.lines[*].tags[*] = new", { sum: CENTS }, "Remove that condition"],
+  [`${SKU} = cola`, { groupBy: ["day", "type", "source"], sum: CENTS }, "Remove that condition"],
+])("the filter %s is refused for %j, with a call that answers it", (filter, request, advice) => {
+  expect(refusalOf(filter, request)).toContain(advice);
+});
+
+test.each<[string, AggregateRequest]>([
+  [`${SKU} = cola`, REVENUE],
+  [`${SKU} = cola`, { sum: "data.total" }],
+  [`${SKU} = cola`, { sum: "data.fees[*].cents" }],
+  [`${SKU} = cola`, { groupBy: ["data.lines[*].size"] }],
+  [`${CENTS}:* data.lines[*]:* data.lines:*`, { sum: CENTS }],
+  ["data.lines[0].sku = cola", { sum: CENTS }],
+])("the filter %s is accepted for %j", (filter, request) => {
+  expect(refusalOf(filter, request)).toBeUndefined();
 });
 
 test("an aggregation that is refused memory in the middle of a batch leaves nothing for the next", () => {
@@ -350,7 +420,12 @@ test.each([
   [{ groupBy: ["type,source"] }, "Name one field"],
   [{ groupBy: ["typ"] }, "Did you mean type?"],
   [{ groupBy: ["tags"] }, "several values"],
-  [{ groupBy: ["data.lines[*].sku"] }, "several values"],
+  [{ ...REVENUE, max: "data.total" }, "Use a path that begins with data.lines[*],"],
+  [{ ...REVENUE, distinct: "subject" }, 'Cannot compute with "subject"'],
+  [{ ...REVENUE, percentileOf: "data.fees[*].cents" }, "Use a path that begins with data.lines[*],"],
+  [{ groupBy: [SKU, "data.fees[*].kind"] }, "Group by the elements of one array."],
+  [{ groupBy: [SKU, "data.lines[*].taxes[*].kind"] }, "Group by the elements of one array."],
+  [{ ...REVENUE, latest: true }, "Cannot find the latest events"],
   [{ groupBy: ["time"] }, "To group by time, use minute"],
   [{ groupBy: ["id", "type", "source", "day"] }, "at most 3 fields"],
   [{ groupBy: ["day"], timeZone: "Mars" }, 'Unknown time zone "Mars"'],

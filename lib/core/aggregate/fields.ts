@@ -4,7 +4,9 @@ import { type ExaminedEvent, type JsonNode } from "../filter/examine.ts";
 import { someAt } from "../filter/nodes.ts";
 import { printedField } from "../filter/print.ts";
 import { quoteFilterValue } from "../filter/quote.ts";
+import { type Segment } from "../filter/tree.ts";
 import { SEVERITY_NAMES } from "../search/severity.ts";
+import { arrayOf } from "./arrays.ts";
 import { type KeyField } from "./query.ts";
 
 // Payloads and numbers are read by the code that filters use, so that a group's filter selects exactly its events.
@@ -18,8 +20,13 @@ export function valuesOf(event: ExaminedEvent, field: KeyField): JsonNode[] {
     const text = field.kind === "severity" ? severityKey(event.severity()) : textOf(event, field);
     return text === undefined ? [] : [text];
   }
+  return valuesAt(event.json() ?? null, field.path);
+}
+
+/** The values at a path, in order. With a `depth`, the node is one that so many of the path's segments lead to. */
+export function valuesAt(node: JsonNode, path: readonly Segment[], depth: number = 0): JsonNode[] {
   const values: JsonNode[] = [];
-  someAt(event.json() ?? null, field.path, 0, (value) => {
+  someAt(node, path, depth, (value) => {
     values.push(value);
     return false;
   });
@@ -45,8 +52,10 @@ export function asDecimal(value: JsonNode): Decimal | undefined {
   return typeof value === "object" && value !== null && isDecimal(value) ? value : undefined;
 }
 
-/** The filter that matches the events that have this key in a field. */
-export function conditionOf(field: KeyField, key: string | null): string {
+/** The filter that matches the events that have this key in a field. Undefined if the filter language cannot say that. */
+export function conditionOf(field: KeyField, key: string | null): string | undefined {
+  // These two keys need NOT, which would apply to all of an event's elements instead of one.
+  if ((key === null || key === NESTED) && arrayOf(field) !== undefined) return undefined;
   const name = printedField(field);
   if (key === null) return field.kind === "data" ? `(NOT ${name}:* OR ${name} = null)` : `NOT ${name}:*`;
   if (field.kind === "severity") return `severity = ${key}`;

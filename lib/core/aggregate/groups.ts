@@ -1,8 +1,9 @@
+import { groupedArrayOf } from "./arrays.ts";
 import { type Batch, GAP, GAP_COMBINATIONS, type Positions } from "./columns.ts";
 import { free, grown, type Memory } from "./memory.ts";
 import { Numbers } from "./numbers.ts";
 import { type AggregatePlan } from "./query.ts";
-import { countByGaps } from "./subtotals.ts";
+import { countByGaps, countOwnersByGaps } from "./subtotals.ts";
 
 // A group is an index into flat arrays, because 100,000 objects would make the garbage collector pause the process. Each
 // array has a fixed number of cells for each group. With two groupings, the key ids of the group 3 are at 6 and 7.
@@ -43,12 +44,15 @@ export class Groups {
   /** For each group, the number of events with each combination of gaps. */
   #events = new Float64Array(0);
   #latest = new Float64Array(0);
+  /** The same numbers for all groups together, if the plan groups by elements. An event can then be in several groups. */
+  readonly #totalEvents: Float64Array | undefined;
 
   constructor(plan: AggregatePlan, memory: Memory) {
     this.#memory = memory;
     this.#groupings = plan.groupings.length;
     this.#latestCells = plan.latest ? LATEST.cells : 0;
     this.numbers = plan.fields.map(() => new Numbers(memory));
+    this.#totalEvents = groupedArrayOf(plan.groupings) && new Float64Array(GAP_COMBINATIONS);
     this.#grow(FIRST_CAPACITY);
   }
 
@@ -74,6 +78,21 @@ export class Groups {
   /** Counts the events of a batch, once all its gaps are marked. */
   countEvents(batch: Batch): void {
     countByGaps(batch, this.#events);
+  }
+
+  /** For a plan that groups by elements: counts an event in each of its groups, with its gaps there, and once in the total. */
+  countEventIn(gapsByGroup: ReadonlyMap<number, number>): void {
+    let allGaps = 0;
+    for (const [group, gaps] of gapsByGroup) {
+      this.countEvent(group, gaps);
+      allGaps |= gaps;
+    }
+    this.#totalEvents![allGaps]! += 1;
+  }
+
+  /** Does the same for the events of a batch of elements, once all its gaps are marked. Returns the number of events. */
+  countOwners(batch: Batch, owners: ArrayLike<number>): number {
+    return countOwnersByGaps(batch, owners, this.#events, this.#totalEvents!);
   }
 
   /** The number of all events in a group. */
@@ -143,9 +162,10 @@ export class Groups {
   /** Adds a group's counts and numbers to those of all groups together. No group can be added afterwards. */
   addToTotal(group: number): void {
     const total = this.size;
+    for (const numbers of this.numbers) numbers.merge(total, group);
+    if (this.#totalEvents !== undefined) return this.#events.set(this.#totalEvents, total * GAP_COMBINATIONS);
     for (let cell = 0; cell < GAP_COMBINATIONS; cell += 1)
       this.#events[total * GAP_COMBINATIONS + cell]! += this.#events[group * GAP_COMBINATIONS + cell]!;
-    for (const numbers of this.numbers) numbers.merge(total, group);
   }
 
   /** Frees the memory. Only {@link size} can be used afterwards. */

@@ -108,6 +108,83 @@ export function countByGaps(batch: Batch, counts: Float64Array): void {
   });
 }
 
+const NO_OWNER = -1;
+/** By the index of a group: the event whose element it got last, and the gaps that this event has there so far. */
+const LAST_OWNERS = new Int32Array(MAX_GROUPS).fill(NO_OWNER);
+const LAST_GAPS = new Uint8Array(MAX_GROUPS);
+
+/**
+ * Like {@link countByGaps}, for a batch of elements. It counts an event once in each of its groups, with the gaps of all its
+ * elements there, and once in `totals[gaps]`, with the gaps of all its elements. Returns the number of events.
+ *
+ * @param owners as in `Rows`.
+ */
+export function countOwnersByGaps(
+  batch: Batch,
+  owners: ArrayLike<number>,
+  counts: Float64Array,
+  totals: Float64Array,
+): number {
+  // Gaps are rare, so every event is first counted as having none.
+  const events = countOwners(batch, owners);
+  totals[0]! += events;
+  visitGroups(batch, (group) => {
+    counts[GAP_COMBINATIONS * group]! += COUNTS[group]!;
+    COUNTS[group] = 0;
+    LAST_OWNERS[group] = NO_OWNER;
+  });
+  moveOwnersWithGaps(batch, owners, counts, totals);
+  visitGroups(batch, (group) => {
+    LAST_OWNERS[group] = NO_OWNER;
+  });
+  return events;
+}
+
+/** Counts the different events of each group in the shared array, and returns the number of all events. */
+function countOwners({ indexes }: Batch, owners: ArrayLike<number>): number {
+  const { length } = owners;
+  let events = 0;
+  let previousOwner = NO_OWNER;
+  for (let at = 0; at < length; at += 1) {
+    const owner = owners[at]!;
+    const group = indexes[at]!;
+    events += +(owner !== previousOwner);
+    previousOwner = owner;
+    COUNTS[group]! += +(owner !== LAST_OWNERS[group]!);
+    LAST_OWNERS[group] = owner;
+  }
+  return events;
+}
+
+/** For each element with gaps, moves its event from the count of the gaps that it had so far to the count that includes these. */
+function moveOwnersWithGaps(
+  { indexes, gaps }: Batch,
+  owners: ArrayLike<number>,
+  counts: Float64Array,
+  totals: Float64Array,
+): void {
+  const { length } = gaps;
+  let previousOwner = NO_OWNER;
+  let eventGaps = 0;
+  for (let at = 0; at < length; at += 1) {
+    const added = gaps[at]!;
+    if (added === 0) continue;
+    const owner = owners[at]!;
+    if (owner !== previousOwner) eventGaps = 0;
+    previousOwner = owner;
+    totals[eventGaps]! -= 1;
+    eventGaps |= added;
+    totals[eventGaps]! += 1;
+
+    const group = indexes[at]!;
+    const gapsInGroup = owner === LAST_OWNERS[group] ? LAST_GAPS[group]! : 0;
+    counts[GAP_COMBINATIONS * group + gapsInGroup]! -= 1;
+    counts[GAP_COMBINATIONS * group + (gapsInGroup | added)]! += 1;
+    LAST_OWNERS[group] = owner;
+    LAST_GAPS[group] = gapsInGroup | added;
+  }
+}
+
 function scratchFor(rows: number): Int32Array {
   if (scratch.length < rows) scratch = new Int32Array(rows);
   return scratch;

@@ -18,7 +18,7 @@ export const PARAMETERS: readonly Parameter[] = [
   parameter("until", "Only events before this time, written as in `since`."),
   parameter(
     "by",
-    `Up to three fields to group by, such as \`type\` or \`data.route\`, or periods: ${TIME_UNITS.join(", ")}.`,
+    `Up to three fields to group by, such as \`type\`, \`data.route\` or \`data.lines[*].sku\`, or periods: ${TIME_UNITS.join(", ")}.`,
     { type: "array", items: TEXT },
   ),
   parameter("tz", "The time zone of periods and dates, such as `Europe/Berlin` or `+09:00`. Default: UTC."),

@@ -215,7 +215,7 @@ test("a type that becomes private during a call is left out of its result", asyn
   const update = site.setPublic("order", false);
   await expect.poll(() => sql(site.weir, WAITING)).not.toHaveLength(0);
   const unlock = await lockEvents();
-  const call = aggregate(site.acme, { filter: "source = shop", sum: "data.lines[*]" });
+  const call = aggregate(site.acme, { filter: "source = shop", sum: "data.lines[0]" });
   await expect.poll(() => sql(site.weir, READS)).not.toHaveLength(0);
   await unlockTypes();
   await update;
@@ -308,7 +308,7 @@ describe("limits", () => {
     const calls = [1, 2].map(() =>
       rejectionOf(
         Array.fromAsync(
-          site.operator.search.aggregateEvents({ sum: "data.text[*]" }, { signal: stop.signal }),
+          site.operator.search.aggregateEvents({ sum: "data.text[0]" }, { signal: stop.signal }),
         ),
       ),
     );
@@ -322,7 +322,7 @@ describe("limits", () => {
 
   test("a slow call reports its progress before its result", async () => {
     const unlock = await lockEvents();
-    const request = { filter: "source = large", sum: "data.text[*]" };
+    const request = { filter: "source = large", sum: "data.text[0]" };
     const call = Array.fromAsync(site.operator.search.aggregateEvents(request));
     // After that second, the call is due to report.
     await untilExportIsRefused();
@@ -342,7 +342,7 @@ describe("limits", () => {
       filter: "ext.user = carl",
     });
     await lockEvents();
-    const call = aggregate(createClients(site.weir.baseUrl, secret), { sum: "data.text[*]" });
+    const call = aggregate(createClients(site.weir.baseUrl, secret), { sum: "data.text[0]" });
     const { reason, message } = await rejectionOf(call);
     expect([reason, message]).toEqual(["QUERY_TIMEOUT", expect.stringContaining("viewer token")]);
   });

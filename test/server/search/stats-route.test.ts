@@ -327,6 +327,23 @@ describe("as a call of AggregateEvents", () => {
   });
 });
 
+test("gives a row for each product in an array, and refuses a sum that would pass for one product's", async () => {
+  const lines = [
+    { sku: "cola", cents: 100 },
+    { sku: "chips", cents: 500 },
+  ];
+  await site.publish(request(-60, JSON.stringify({ lines }), { type: "order" }));
+  const query = "filter=data.lines[*].sku=cola&sum=data.lines[*].cents";
+  expect((await get(query)).status).toBe(400);
+  expect((await get(`${query}&by=data.lines[*].sku`)).body).toMatchObject({
+    count: 1,
+    rows: [
+      { "data.lines[*].sku": "chips", sum: 500 },
+      { "data.lines[*].sku": "cola", sum: 100 },
+    ],
+  });
+});
+
 // It comes last, because the other tests count all events.
 test(
   "the manual's Grafana panel gets 70 routes over seven days, or those of a variable",

@@ -71,6 +71,9 @@ const EVENTS = [
     datacontenttype: "text/plain",
   }),
 
+  event("/orders", '{"lines": [{"sku": "cola", "cents": 100}, {"sku": "chips", "cents": 500}]}'),
+  event("/orders", '{"lines": [{"sku": "cola", "cents": 100}, {"sku": "cola", "cents": 50}]}'),
+
   event("/erased", '{"amount": 1, "currency": "EUR"}'),
   toErased(event("/erased", '{"amount": 2, "currency": "EUR"}'), Date.now()),
 ];
@@ -128,6 +131,29 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
         expect(new Set(found.flat()).size).toBe(count);
       },
     );
+
+    test("gives the revenue by product, with a filter for each product's orders", async () => {
+      const filter = `source = /orders ${RANGE}`;
+      const stats = await client.stats({ filter, by: ["data.lines[*].sku"], sum: "data.lines[*].cents" });
+      expect(stats).toMatchObject({
+        count: 2,
+        sum: "750",
+        groups: [
+          { key: ["chips"], count: 1, sum: "500" },
+          { key: ["cola"], count: 2, sum: "250" },
+        ],
+      });
+      for (const group of stats.groups)
+        expect(await idsOf(`${filter} ${group.filter!}`)).toHaveLength(group.count);
+    });
+
+    test("the command refuses to sum all the lines of one product's orders, and shows a call for that product", async () => {
+      const { code, stderr } = await run("data.lines[*].sku = cola", "--sum", "data.lines[*].cents");
+      expect(code).toBe(2);
+      const shown = /weir stats '(.+)' --by '(.+)' --sum '(.+)'/.exec(stderr)!;
+      const { stdout } = await run(shown[1]!, "--by", shown[2]!, "--sum", shown[3]!);
+      expect(stdout).toMatch(/^cola +2 +250$/m);
+    });
 
     test.each([
       ["source = /erased", { erased: 1, possiblyErased: 0, missing: 0, complete: false }],

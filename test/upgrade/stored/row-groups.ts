@@ -16,11 +16,23 @@ const OWN = 'source = "/grouped"';
 const order = (at: number) => ({
   subject: `order-${at}-of-ann`,
   extensions: { tags: at % 2 === 0 ? "even" : "odd" },
-  data: { currency: at % 4 === 0 ? "EUR" : "USD", amount: 0.25 },
+  data: {
+    currency: at % 4 === 0 ? "EUR" : "USD",
+    amount: 0.25,
+    lines: [
+      { sku: "tea", cents: 2 },
+      { sku: at % 2 === 0 ? "tea" : "cola", cents: 3 },
+    ],
+  },
 });
 
 async function sumsOf(api: Sdk): Promise<unknown> {
   const { groups } = await api.stats({ filter: OWN, by: ["data.currency"], sum: "data.amount" });
+  return groups.map(({ key, count, sum }) => [...key, count, sum]);
+}
+
+async function revenueOf(api: Sdk): Promise<unknown> {
+  const { groups } = await api.stats({ filter: OWN, by: ["data.lines[*].sku"], sum: "data.lines[*].cents" });
   return groups.map(({ key, count, sum }) => [...key, count, sum]);
 }
 
@@ -52,12 +64,18 @@ export const rowGroups: Kind = {
         ["USD", 1_650, "412.5"],
         ["EUR", 551, "137.75"],
       ];
+      const revenue = [
+        ["tea", 2_201, "7705"],
+        ["cola", 1_100, "3300"],
+      ];
       expect(await sumsOf(api)).toEqual(expected);
-      // Workers add payload columns to the groups of releases up to 0.12.0.
+      expect(await revenueOf(api)).toEqual(revenue);
+      // Workers add list columns to the groups of releases up to 0.14.0, and payload columns to those up to 0.12.0.
       await eventually(() =>
-        sql(installation, "select from events.row_group where payload_ends is null"),
+        sql(installation, "select from events.row_group where payload_ends is null or list_ends is null"),
       ).toEqual([]);
       expect(await sumsOf(api)).toEqual(expected);
+      expect(await revenueOf(api)).toEqual(revenue);
       const { groups } = await api.stats({ filter: 'source = "/huge"', by: ["type"], sum: "data.amount" });
       expect(groups.map(({ sum }) => sum)).toEqual([String(10n ** 400n)]);
       expect(await idsOf(api, 'subject = "*-17-of-*"')).toEqual(["grouped-17"]);

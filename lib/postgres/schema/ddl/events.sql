@@ -413,7 +413,10 @@ CREATE TABLE events.row_group (
     payload_names text[] COLLATE pg_catalog."C",
     payload_ends integer[],
     payload_columns bytea,
-    short_part integer
+    short_part integer,
+    list_names text[] COLLATE pg_catalog."C",
+    list_ends integer[],
+    list_columns bytea
 );
 ALTER TABLE ONLY events.row_group ALTER COLUMN times SET STORAGE EXTERNAL;
 ALTER TABLE ONLY events.row_group ALTER COLUMN severities SET STORAGE EXTERNAL;
@@ -424,6 +427,7 @@ ALTER TABLE ONLY events.row_group ALTER COLUMN tags SET STORAGE EXTERNAL;
 ALTER TABLE ONLY events.row_group ALTER COLUMN extension_values SET STORAGE EXTERNAL;
 ALTER TABLE ONLY events.row_group ALTER COLUMN term_events SET STORAGE EXTERNAL;
 ALTER TABLE ONLY events.row_group ALTER COLUMN payload_columns SET STORAGE EXTERNAL;
+ALTER TABLE ONLY events.row_group ALTER COLUMN list_columns SET STORAGE EXTERNAL;
 COMMENT ON TABLE events.row_group IS 'The attributes of a few thousand events in columnar form, from which facets are counted.';
 COMMENT ON COLUMN events.row_group.day IS 'The start of the UTC day that contains all of its events.';
 COMMENT ON COLUMN events.row_group.first_time IS 'With last_time: the earliest and latest occurred_at.';
@@ -436,6 +440,9 @@ COMMENT ON COLUMN events.row_group.payload_names IS 'The name of each column in 
 COMMENT ON COLUMN events.row_group.payload_ends IS 'Where each column ends in payload_columns. Null if an earlier version built the group, which a worker then replaces.';
 COMMENT ON COLUMN events.row_group.payload_columns IS 'The values in the events'' payloads, path by path. It is not compressed, so that one column can be read alone.';
 COMMENT ON COLUMN events.row_group.short_part IS 'The short part that has all of its events, so that the group can expire with them. Null if none of them is in a short part.';
+COMMENT ON COLUMN events.row_group.list_names IS 'The name of each column in list_columns: a payload path through an array, or the name that stands in for all other such paths.';
+COMMENT ON COLUMN events.row_group.list_ends IS 'Where each column ends in list_columns. Null if an earlier version built the group, which a worker then replaces.';
+COMMENT ON COLUMN events.row_group.list_columns IS 'The values in the arrays of the events'' payloads, path by path. It is not compressed, so that one column can be read alone.';
 
 CREATE TABLE events.short_cleanup (
     day timestamp with time zone NOT NULL
@@ -571,7 +578,10 @@ COMMENT ON INDEX events.row_group_day_idx IS 'Finds the row groups of a range of
 COMMENT ON INDEX events.row_group_pkey IS 'Loads row groups by id.';
 
 CREATE INDEX row_group_unfinished_idx ON events.row_group USING btree (day) WHERE (payload_ends IS NULL);
-COMMENT ON INDEX events.row_group_unfinished_idx IS 'Finds the newest row groups without payload columns, to rebuild them.';
+COMMENT ON INDEX events.row_group_unfinished_idx IS 'Lets Weir 0.14 find the newest row groups without payload columns, to rebuild them.';
+
+CREATE INDEX row_group_without_lists_idx ON events.row_group USING btree (day) WHERE (list_ends IS NULL);
+COMMENT ON INDEX events.row_group_without_lists_idx IS 'Finds the newest row groups without list columns, to rebuild them.';
 COMMENT ON INDEX events.short_cleanup_pkey IS 'Lists a day only once.';
 COMMENT ON INDEX events.timeless_key_pkey IS 'Finds the stored event that has an idempotency key, or that has a source and id and no time.';
 

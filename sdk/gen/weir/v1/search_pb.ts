@@ -531,16 +531,21 @@ export const ExportEventsResponseSchema: GenMessage<ExportEventsResponse> = /*@_
  */
 export type AggregateEventsRequest = Message<"weir.v1.AggregateEventsRequest"> & {
   /**
-   * Same as in SearchEventsRequest.
+   * Same as in SearchEventsRequest. It selects whole events, so a condition on the elements of an array that the request
+   * computes with is refused, unless `group_by` has the field that the condition tests.
    *
    * @generated from field: string filter = 1;
    */
   filter: string;
 
   /**
-   * Up to three of: a string attribute such as "type", "severity", "ext.NAME", "data.PATH" without [*], or a period of
+   * Up to three of: a string attribute such as "type", "severity", "ext.NAME", "data.PATH", or a period of
    * the event's time: "minute", "5m", "10m", "15m", "30m", "hour", "day", "week" or "month". If empty, all events form
    * one group.
+   *
+   * A path with [*], such as "data.lines[*].sku", puts each element of the array into its own group. The fields to
+   * compute with must then be inside those elements, and a second array and `latest` are refused. An event counts once
+   * in each of its groups and once in the totals, and is `missing` if any of its elements lacks a field, or it has none.
    *
    * @generated from field: repeated string group_by = 2;
    */
@@ -981,7 +986,8 @@ export type AggregateGroup = Message<"weir.v1.AggregateGroup"> & {
   erased: bigint;
 
   /**
-   * A filter that narrows the request's events to this group. Unset if a value is too long for a filter.
+   * A filter that narrows the request's events to this group. Unset if no filter can: if a value is too long, if the
+   * key of an element is null or "{…}", or if `group_by` has two fields of the elements.
    *
    * @generated from field: optional string filter = 10;
    */

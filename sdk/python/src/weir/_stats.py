@@ -30,7 +30,7 @@ class StatsOptions(TypedDict, total=False):
 
     by: Sequence[str]
     """Up to three fields to group by, such as "data.route", or periods: minute, 5m, 10m, 15m, 30m, hour, day, week
-    or month."""
+    or month. A path with [*], such as "data.lines[*].sku", puts each element of the array into its own group."""
     time_zone: str | ZoneInfo
     """The time zone of the periods, such as "Europe/Berlin". Default: UTC."""
     sum: str | None
@@ -83,7 +83,7 @@ class StatsGroup(Totals):
     """A text for each entry of `by`, or None if the value is missing or null. A period of up to an hour is like
     "2026-11-30T09:00:00+01:00", a day or the Monday of a week like "2026-11-30", and a month like "2026-11"."""
     filter: str | None
-    """Narrows the call's events to this group. None if a value is too long for a filter."""
+    """Narrows the call's events to this group. None if no filter can, as for a very long value."""
     latest: Event | None
     """The newest event, if it was requested and has not expired or been erased out of this group during the call."""
 

@@ -1,6 +1,7 @@
 import { createContext, Script } from "node:vm";
 import { expect, test } from "vitest";
 
+import { MAX_ELEMENTS } from "#core/aggregate/columns.ts";
 import { keyOf } from "#core/aggregate/fields.ts";
 import { decimalOf, toPlain } from "#core/filter/decimal.ts";
 import { exactRoot, type JsonNode } from "#core/filter/examine.ts";
@@ -22,6 +23,12 @@ import {
   pickCells,
   UNKNOWN,
 } from "#event-store/postgres/search/row-groups/payloads/column.ts";
+import {
+  encodeList,
+  MAX_EVENT_ELEMENTS,
+  PayloadList,
+  pickList,
+} from "#event-store/postgres/search/row-groups/payloads/list-column.ts";
 
 import { NUMBERS, STRINGS } from "../../../support/awkward-values.ts";
 import { createRandom, type Random } from "../../../support/random.ts";
@@ -138,6 +145,80 @@ test(
   },
 );
 
+/** An event's elements, with undefined for one that lacks the path. */
+interface ListRow {
+  readonly elements: readonly (Value | undefined)[];
+  readonly isSkipped: boolean;
+}
+
+function randomListRows(random: Random): readonly ListRow[] {
+  const kinds = [random.pick(KINDS), random.pick(KINDS)];
+  const share = random.pick([0, 0.03, 0.5, 1]);
+  return Array.from({ length: eventCount(random) }, () => ({
+    elements: Array.from({ length: random.below(5) }, () =>
+      random.chance(share) ? random.pick(kinds)(random) : undefined,
+    ),
+    isSkipped: random.chance(0.05),
+  }));
+}
+
+function encodeListRows(all: readonly ListRow[]): Buffer {
+  const rows = [...all.keys()].filter((row) => all[row]!.elements.length > 0);
+  const lengths = rows.map((row) => all[row]!.elements.length);
+  const unknown = [...all.keys()].filter((row) => all[row]!.isSkipped);
+  const values = cellsOf(all.flatMap(({ elements }) => elements));
+  return encodeList({ layout: { rows, lengths, unknown }, values }, all.length);
+}
+
+function expectListRows(bytes: Buffer, expected: readonly ListRow[]): void {
+  const { starts, size, values, unknown } = new PayloadList(bytes, expected.length);
+  const unknownRows = new Set(unknown);
+  const read = expected.map((_, row) => {
+    if (unknownRows.has(row)) return "unknown";
+    const length = starts[row + 1]! - starts[row]!;
+    return Array.from({ length }, (_element, at) => textOf(values.valueAt(starts[row]! + at))).join();
+  });
+  const textsOf = ({ elements, isSkipped }: ListRow): string =>
+    isSkipped || elements.some((value) => value?.cell === UNKNOWN)
+      ? "unknown"
+      : elements.map((value) => value?.text ?? "undefined").join();
+  expect(read).toEqual(expected.map(textsOf));
+  expect(values.valueAt(size)).toBeUndefined();
+}
+
+function expectListRoundTrip(rows: readonly ListRow[], isKept: (row: number) => boolean): void {
+  const bytes = encodeListRows(rows);
+  expectListRows(bytes, rows);
+  const kept = [...rows.keys()].filter(isKept);
+  const newRows = new Int32Array(rows.length).fill(-1);
+  for (const [index, row] of kept.entries()) newRows[row] = index;
+  const picked = encodeList(pickList(bytes, newRows), kept.length);
+  expectListRows(
+    picked,
+    kept.map((row) => rows[row]!),
+  );
+}
+
+test(
+  "a list column returns each row's elements exactly, also after an erasure has removed some rows",
+  LONG_RUN,
+  () => {
+    fuzz((random) => expectListRoundTrip(randomListRows(random), () => random.chance(0.8)));
+  },
+);
+
+test.each([
+  ["different strings", MAX_EVENT_ELEMENTS, (element: number) => otherValue(`s${element}`)],
+  ["numbers", 8, (element: number) => (element % 9 === 0 ? undefined : numberValue(String(element)))],
+])("a list column holds its most elements, if they are %s in arrays of %d", (_, length, valueOf) => {
+  const all = Array.from({ length: MAX_ELEMENTS }, (_value, element) => valueOf(element));
+  const rows = Array.from({ length: Math.ceil(MAX_ELEMENTS / length) }, (_row, row) => ({
+    elements: all.slice(row * length, (row + 1) * length),
+    isSkipped: false,
+  }));
+  expectListRoundTrip(rows, (row) => row !== 1);
+});
+
 function randomTexts(random: Random): readonly (string | null)[] {
   const short = TEXTS.filter((text) => text.length <= 256);
   const share = random.pick([0, 0.5, 1]);
@@ -186,7 +267,11 @@ test("no reader hangs on a damaged column", LONG_RUN, () => {
     const payloads = damaged(encodeCells(cellsOf(values), values.length).bytes, random);
     const texts = randomTexts(random);
     const attribute = damaged(encodeColumn(createColumn(texts)!), random);
+    const listRows = randomListRows(random);
+    const list = damaged(encodeListRows(listRows), random);
     const readers = [
+      () => new PayloadList(list, listRows.length),
+      () => pickList(list, Int32Array.from(listRows.keys())),
       () => new PayloadColumn(payloads, values.length),
       () => pickCells(payloads, Int32Array.from(values.keys())),
       () => decodeColumn(attribute, texts.length),

@@ -1,6 +1,8 @@
+import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 
 import { Aggregation } from "#core/aggregate/aggregation.ts";
+import { MAX_ELEMENTS } from "#core/aggregate/columns.ts";
 import { TIME_UNITS } from "#core/aggregate/names.ts";
 import { type AggregateRequest, planAggregation } from "#core/aggregate/query.ts";
 import { describeGroup, type Totals } from "#core/aggregate/result.ts";
@@ -17,7 +19,9 @@ import { groupRows, STEP_BYTES } from "#event-store/postgres/search/row-groups/b
 import { cacheOf } from "#event-store/postgres/search/row-groups/cache.ts";
 import { listGroups } from "#event-store/postgres/search/row-groups/list.ts";
 import { loadGroups } from "#event-store/postgres/search/row-groups/load.ts";
+import { mergeSmallGroups } from "#event-store/postgres/search/row-groups/merge.ts";
 import { backfillPayloads } from "#event-store/postgres/search/row-groups/payloads/backfill.ts";
+import { MAX_EVENT_ELEMENTS } from "#event-store/postgres/search/row-groups/payloads/list-column.ts";
 import { findInGroups } from "#event-store/postgres/search/row-groups/search.ts";
 import { countMatches } from "#event-store/postgres/search/row-groups/tally.ts";
 import { exportEvents } from "#event-store/postgres/search/search.ts";
@@ -28,6 +32,7 @@ import { erase } from "../../../support/event-store/fixture.ts";
 import { silentLogger as log } from "../../../support/logger.ts";
 import { expire } from "../../../support/persist.ts";
 import { type EventSketch, openDatabase } from "../../../support/postgres/fixture.ts";
+import { checkOutReleased, RELEASES } from "../../../support/programs/released.ts";
 import { recordStatements } from "../../../support/recorded-statements.ts";
 import { createRandom } from "../../../support/random.ts";
 import { claim, fill, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
@@ -59,10 +64,17 @@ async function groupAll(db: Database): Promise<void> {
   while ((await groupRows(db, { extensions: ["n"], minOffsets: 1 }))!.lag > 0);
 }
 
+const NO_LISTS = "id = gen_random_uuid(), list_names = null, list_ends = null, list_columns = null";
+
+/** Makes groups look as if Weir 0.14 had built them. */
+async function dropLists(db: Database, where = "true"): Promise<void> {
+  await db.pool.query(`update events.row_group set ${NO_LISTS} where ${where}`);
+}
+
 /** Makes groups look as if Weir 0.12 had built them. */
 async function dropColumns(db: Database, where = "true"): Promise<void> {
   await db.pool.query(`update events.row_group
-    set id = gen_random_uuid(), payload_names = null, payload_ends = null, payload_columns = null where ${where}`);
+    set ${NO_LISTS}, payload_names = null, payload_ends = null, payload_columns = null where ${where}`);
 }
 
 async function backfillAll(db: Database): Promise<void> {
@@ -169,10 +181,28 @@ function awkwardEvents(seed: number, day?: number): (index: number) => Partial<E
       data: Buffer.from(`\ufeff{"v": 1, "v": ${value()}, "__proto__": {"v": 3}, "a.b": 4, "rare": 1}`),
     }),
   ];
+  // The arrays have a generator of their own, which leaves the other values of a seed as they are.
+  const inArrays = createRandom(seed + 1_000);
+  const line = (): string => {
+    if (inArrays.chance(0.1)) return inArrays.pick(VALUES);
+    const members = [
+      `"sku": ${inArrays.pick(['"a"', '"b"', '"c"', "7", '"7"', "null", "{}"])}`,
+      `"n": ${NUMBERS.cents(inArrays.below(1_000))}`,
+      `"v": ${inArrays.pick(VALUES)}`,
+      `"parts": ${arrayOf(() => `{"n": ${NUMBERS.tiny(inArrays.below(20))}}`)}`,
+    ];
+    return `{${members.filter(() => inArrays.chance(0.85)).join(",")}}`;
+  };
+  const arrayOf = (element: () => string): string =>
+    `[${Array.from({ length: inArrays.below(5) }, element).join(",")}]`;
   const usual = () => {
     const numbers = Object.entries(NUMBERS).map(([name, make]) => `"${name}": ${make(below(1_000))}`);
     const members = [...numbers, `"v": ${value()}`, `"k": "c${below(4)}"`, `"a": {"b": ${value()}}`];
-    return { data: Buffer.from(`{${members.filter(() => below(8) > 0).join(",")}}`) };
+    return {
+      data: Buffer.from(
+        `{${[...members.filter(() => below(8) > 0), `"lines": ${arrayOf(line)}`].join(",")}}`,
+      ),
+    };
   };
   return () => {
     // Many events share a time, and some differ only in microseconds.
@@ -225,6 +255,23 @@ const QUESTIONS: readonly Parameters<typeof queryOf>[] = [
   [`receive_time < "${BOUND}"`, { groupBy: ["hour"], sum: "data.cents", latest: true }],
   ["receive_time >= now-2d receive_time <= now-1d time < now-20h", { sum: "data.v" }, ACME],
   [`NOT receive_time > "${BOUND}" OR data.k = c1`, { groupBy: ["subject"], sum: "data.tiny" }],
+  ["", { groupBy: ["data.k"], sum: "data.lines[*].n", max: "data.lines[*].parts[*].n", latest: true }],
+  ["", { sum: "data.lines[*].v", min: "data[*]", percentileOf: "data.v[*]", distinct: "data.lines[*].sku" }],
+  ["", { groupBy: ["data.lines[*].sku"], sum: "data.lines[*].n", distinct: "data.lines[*].v" }, ACME],
+  [
+    "data.lines[*].sku IN (a, 7) OR NOT data.lines[*].n > 1",
+    {
+      groupBy: ["day", "data.lines[*].sku", "subject"],
+      avg: "data.lines[*].v",
+      percentileOf: "data.lines[*].n",
+    },
+  ],
+  [
+    "data.lines[*].parts[*].n = null",
+    { groupBy: ["data.lines[*].n", "data.lines[*]"], max: "data.lines[*].none" },
+  ],
+  ["NOT data.lines[*].v:*", { groupBy: ["data.lines[*].none", "data.k"], sum: "data.lines[*].n" }],
+  ["number(data.lines[*].v) > 1", { groupBy: ["data.lines[*].parts[*].n"] }],
 ];
 const RANKS = [50, 0, 100, 25, 99.9, 12.5];
 const SQL_QUESTIONS: readonly (readonly [filter: string, request: Omit<SqlRequest, "percentiles">])[] = [
@@ -284,7 +331,8 @@ test("columns, scans and plain SQL agree on awkward payloads, through late event
   await erase({ db, store: createEventStore(db) }, erased, NOW);
   await expectAgreement(db);
 
-  await dropColumns(db, "events % 3 > 0");
+  await dropColumns(db, "events % 3 = 1");
+  await dropLists(db, "events % 3 = 2");
   await expectAgreement(db);
   await backfillAll(db);
   await expire(db, new Date(NOW - 60 * DAY_MS));
@@ -471,12 +519,18 @@ test("a worker does not try forever to add columns where too many events share a
   );
   await db.pool.query("update consumer.checkpoint set next_offset = 33000, high_water = 33000");
   await groupAll(db);
-  await dropColumns(db, "events < 8192");
-  await backfillAll(db);
   const count = async (text: string) => {
     const found = await findInGroups(db, { sets: [{ filter: filterOf(text), fields: [] }], now: NOW });
     return found && countMatches(found[0]!);
   };
+  await dropLists(db, "events < 8192");
+  await backfillAll(db);
+  // The payload columns that such a group has are kept.
+  expect(await select(db, "select from events.row_group where list_ends is null")).toEqual([]);
+  expect(await count("NOT data.v:*")).toBe(33_000);
+  expect(await count("NOT data.v[*]:*")).toBeUndefined();
+  await dropColumns(db, "events < 8192");
+  await backfillAll(db);
   expect([await count("type = t"), await count("NOT data.v:*")]).toEqual([33_000, undefined]);
 });
 
@@ -499,6 +553,119 @@ test("an erased value and an erased member name leave the columns", async () => 
   expect(await traces()).toEqual([false, false, false]);
   expect(await scannedFor(db, "", SUM)).toBe(0);
 });
+
+const REVENUE = { groupBy: ["data.lines[*].sku"], sum: "data.lines[*].cents" };
+const orderOf = (index: number, length: number = 1 + (index % 5)) =>
+  json({
+    v: index,
+    lines: Array.from({ length }, (_, line) => ({ sku: `p${(index + line) % 4}`, cents: line })),
+  });
+
+test("paths through an array scan only the events of a group without list columns, until a worker rebuilds it", async () => {
+  const { db } = await openRollupDatabase();
+  await append(db, 100, (index) => orderOf(index));
+  expect(await scannedFor(db, "data.lines[*].sku = p1", REVENUE)).toBe(0);
+  await groupAll(db);
+  expect(await scannedFor(db, "data.lines[*].sku = p1", REVENUE)).toBe(0);
+  await dropLists(db);
+  await append(db, 300, (index) => orderOf(index));
+  await groupAll(db);
+  expect(await scannedFor(db, "", REVENUE)).toBe(100);
+  expect(await scannedFor(db, "", { sum: "data.v" })).toBe(0);
+  await backfillAll(db);
+  expect(await scannedFor(db, "", REVENUE)).toBe(0);
+});
+
+test("joining small groups with and without list columns gives a group that has them for all its events", async () => {
+  const { db } = await openRollupDatabase();
+  for (const count of [10, 20]) {
+    await append(db, count, (index) => orderOf(index));
+    await groupAll(db);
+  }
+  await dropLists(db, "events = 10");
+  await mergeSmallGroups(db, new Date(NOW - DAY_MS), new AbortController().signal);
+  expect(await select(db, "select events from events.row_group")).toEqual([30]);
+  expect(await scannedFor(db, "", REVENUE)).toBe(0);
+});
+
+test("only the events with a very long array are scanned, and only for the paths through that array", async () => {
+  const { db } = await openRollupDatabase();
+  const long = (length: number) => Array.from({ length }, () => ({ cents: 1, rare: 1, parts: [1] }));
+  const unusual = new Map<number, object>([
+    [10, { lines: long(MAX_EVENT_ELEMENTS) }],
+    [30, { lines: [...long(MAX_EVENT_ELEMENTS), { only: 1, parts: [1] }], fees: [1] }],
+    [50, { lines: [{ cents: 1, parts: Array<number>(100_000).fill(1) }] }],
+  ]);
+  const events = await append(db, 100, (index) =>
+    unusual.has(index) ? json(unusual.get(index)) : orderOf(index),
+  );
+  const expectScans = async (): Promise<void> => {
+    expect(await scannedFor(db, "", REVENUE)).toBe(1);
+    expect(await scannedFor(db, "", { sum: "data.lines[*].parts[*]" })).toBe(2);
+    expect(await scannedFor(db, "", { sum: "data.lines[*].only" })).toBeLessThanOrEqual(2);
+    expect(await scannedFor(db, "", { sum: "data.fees[*]", max: "data.v" })).toBe(0);
+  };
+  await expectScans();
+  await groupAll(db);
+  await expectScans();
+  await erase({ db, store: createEventStore(db) }, [events[10]!], NOW);
+  expect(await scannedFor(db, "", { sum: "data.lines[*].rare" })).toBe(2);
+});
+
+test("a group ends before an array overflows, unless it would be small", { tags: "slow" }, async () => {
+  const { db } = await openRollupDatabase();
+  await append(db, 1_500, (index) => orderOf(index, 50));
+  await groupAll(db);
+  expect(await select(db, "select events from events.row_group order by 1")).toEqual([209, 1_291]);
+  expect(await scannedFor(db, "", REVENUE)).toBe(0);
+  await append(db, 200, (index) =>
+    json({ long: Array.from({ length: 400 }, (_, n) => 1_000_000_000 + n + index) }),
+  );
+  await groupAll(db);
+  expect(await scannedFor(db, "", { sum: "data.long[*]" })).toBe(200 - Math.floor(MAX_ELEMENTS / 400));
+});
+
+/** Erases an order, and expects that nothing of it stays in the row groups. */
+async function expectErasedFromLists(db: Database, eraser: Parameters<typeof erase>[0]): Promise<void> {
+  const secret = json({ lines: [{ sku: "zeppelin", cents: -123_456_789, "ada@example.com": [1] }] });
+  const events = await append(db, 20, (index) => (index === 7 ? secret : orderOf(index)));
+  await groupAll(db);
+  const lowest = Buffer.from(Float64Array.of(-123_456_789).buffer);
+  const traces = async (): Promise<boolean[]> => {
+    const stored = await select<Buffer>(
+      db,
+      "select convert_to(list_names::text, 'UTF8') || list_columns from events.row_group where list_ends is not null",
+    );
+    return ["zeppelin", "ada@example.com", lowest].map((trace) => Buffer.concat(stored).includes(trace));
+  };
+  expect(await traces()).toEqual([true, true, true]);
+  expect(await scannedFor(db, "", REVENUE)).toBe(0);
+  await erase(eraser, [events[7]!], NOW);
+  expect(await traces()).toEqual([false, false, false]);
+}
+
+test("an erased value and an erased member name leave the list columns", async () => {
+  const { db } = await openRollupDatabase();
+  await expectErasedFromLists(db, { db, store: createEventStore(db) });
+  expect(await scannedFor(db, "", REVENUE)).toBe(0);
+});
+
+test(
+  "an erasure by Weir 0.14 leaves nothing in the list columns, and sums stay right",
+  { tags: "slow" },
+  async () => {
+    const { db, url } = await openRollupDatabase();
+    using released = await checkOutReleased(RELEASES["0.14.0"]);
+    const entry = join(released.root, "lib/event-store/postgres/index.ts");
+    const old = (await import(entry)) as { readonly createEventStore: typeof createEventStore };
+    // Its prepared statements have the same names as this checkout's, so it needs connections of its own.
+    await using oldDb = openDatabase(url);
+    await expectErasedFromLists(db, { db: oldDb, store: old.createEventStore(oldDb) });
+    expect(await scannedFor(db, "", REVENUE)).toBe(20);
+    await backfillAll(db);
+    expect(await scannedFor(db, "", REVENUE)).toBe(0);
+  },
+);
 
 test("one tenant's many paths and long values cause scans, and only of the events that exceed a limit", async () => {
   const { db } = await openRollupDatabase();

@@ -4,3 +4,9 @@ export interface Collector<Event, Result> {
   /** Call it once, after the last event. It yields to the event loop every few milliseconds. */
   finish(): Promise<Result>;
 }
+
+/** A collector that can ask for a new group. */
+export interface GroupCollector<Event, Result> extends Collector<Event, Result> {
+  /** Whether further events should go to another group. It would still take them, but might mark their values as unknown. */
+  isFull(): boolean;
+}

@@ -1,9 +1,12 @@
+import { MAX_ELEMENTS } from "#core/aggregate/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { type CachedGroup, cacheOf, type GroupCache, MAX_CACHE_BYTES } from "./cache.ts";
 import { hasTimes, type Part, partsOf, type RowGroup } from "./filter.ts";
 import { type ListedGroup } from "./list.ts";
+import { MAX_EVENT_ELEMENTS } from "./payloads/list-column.ts";
+import { isListName } from "./payloads/names.ts";
 import { readStoredParts, type SerializedGroup } from "./stored-parts.ts";
 import { readTemporaryParts, type TemporaryGroup } from "./temporary-groups.ts";
 
@@ -12,7 +15,7 @@ import { readTemporaryParts, type TemporaryGroup } from "./temporary-groups.ts";
 
 /** The most groups that one statement reads. */
 const MAX_GROUPS = 256;
-/** About the most values that one statement reads. Each event has a value for each part, and its time. */
+/** About the most values that one statement reads. Each event has a value for each part, its time, and its elements in each list. */
 const MAX_VALUES = 524_288;
 /** A batch takes no more groups once its groups use this much memory. */
 const BATCH_BYTES = MAX_CACHE_BYTES / 16;
@@ -79,7 +82,10 @@ function takeForStatement<T extends GroupToLoad>(
   for (const listed of groups) {
     const cached = cache.groups.get(listed.id);
     taken.push({ listed, cached });
-    values += listed.events * (parts.length + 1);
+    const unreadLists = parts.filter((part) => isListName(part) && !isLoaded(cached, part)).length;
+    // Only the column itself says how many elements it has, so this is the most that it can have.
+    const elements = Math.min(listed.events * MAX_EVENT_ELEMENTS, MAX_ELEMENTS);
+    values += listed.events * (parts.length + 1) + elements * unreadLists;
     cachedBytes += cached?.bytes ?? 0;
     if (values >= MAX_VALUES || cachedBytes >= BATCH_BYTES) break;
   }

@@ -8,10 +8,11 @@ import { groupLocated, insertGroup, LOCATION, type Location, STEP_BYTES } from "
 import { tryLockGroups } from "../lock.ts";
 import { boundedText, decodeColumn, MAX_EVENTS, toFloat64s } from "../columns.ts";
 import { GROUP_COLUMNS, pickRows, regroupTimes, type StoredGroup } from "../regroup.ts";
+import { unknownLists } from "./collect-lists.ts";
 import { unknownPayloads } from "./collect.ts";
 
-// Groups that an earlier version has built have no payload columns, and do not say which events they hold. A row's time,
-// type, source and subject are its key. If the groups have as many rows with a key as there are events with it, these are
+// Groups that an earlier version has built have no list columns, and the oldest have no payload columns either, and do not say
+// which events they hold. A row's time, type, source and subject are its key. If the groups have as many rows with a key as there are events with it, these are
 // their events, which move to a new group. Other groups stay as they are, however much their times overlap.
 
 const KEY_COLUMNS = { types: "type", sources: "source", subjects: "subject" } as const;
@@ -25,7 +26,7 @@ const MAX_BYTES = 4 * STEP_BYTES;
 /** Each time is searched for in every group that may have it. */
 const MAX_SHARED_TIMES = 64;
 
-const UNFINISHED = "events.row_group where payload_ends is null";
+const UNFINISHED = "events.row_group where list_ends is null";
 
 // The small groups come last. They include what was left of the others, and together those rows can usually be matched.
 const NEXT_GROUPS = `
@@ -45,7 +46,7 @@ interface Row {
 }
 
 /**
- * Gives payload columns to some events of the newest day that has groups without them, in one transaction of limited
+ * Gives payload and list columns to some events of the newest day that has groups without both, in one transaction of limited
  * size. Returns whether there were any, or undefined if another process holds the lock.
  *
  * @param extensions The extension attributes that get columns, besides those that the groups have.
@@ -87,7 +88,7 @@ async function rebuild(tx: Tx, groups: readonly StoredGroup[], extensions: reado
     if (BigInt(event.time) < end) eventsByKey.getOrInsert(key, []).push(event);
   });
 
-  /** Takes rows out of their groups. With `keepAsUnknown`, they form groups whose events are always scanned. */
+  /** Takes rows out of their groups. With `keepAsUnknown`, they form groups whose events are scanned for the columns that they lack. */
   async function remove(isRemoved: (row: Row) => boolean, keepAsUnknown = false): Promise<void> {
     for (const [index, group] of groups.entries()) {
       const { removed = [], kept = [] } = Object.groupBy(rows[index]!.keys(), (row) =>
@@ -96,11 +97,10 @@ async function rebuild(tx: Tx, groups: readonly StoredGroup[], extensions: reado
       if (removed.length === 0) continue;
       await tx.query({ text: "delete from events.row_group where id = $1", values: [group.id] });
       if (kept.length > 0) await insertGroup(tx, await pickRows(group, kept));
-      if (keepAsUnknown)
-        await insertGroup(tx, {
-          ...(await pickRows(group, removed)),
-          payloads: unknownPayloads(removed.length),
-        });
+      if (!keepAsUnknown) continue;
+      const picked = await pickRows(group, removed);
+      const payloads = picked.payloads ?? unknownPayloads(removed.length);
+      await insertGroup(tx, { ...picked, payloads, lists: unknownLists(removed.length) });
     }
   }
 
