@@ -13,9 +13,10 @@ import { REQUEST_TYPE, TENANTS } from "./request-events.ts";
 
 type Request = Parameters<typeof aggregate>[1];
 
-const MAX_MEBIBYTES = 512;
+/** The memory that `weir serve` must stay within. */
+export const MAX_MEBIBYTES = 512;
 /** Node.js chooses this heap by itself in a container of that size. */
-const HEAP_OPTION = "--max-old-space-size=256";
+export const HEAP_OPTION = "--max-old-space-size=256";
 const MAX_BLOCKED_MS = 20;
 /** The defaults of WEIR_SEARCH_EXPORTS and of a tenant's `searches`. */
 const CALLS = { operator: 4, tenant: 3 };

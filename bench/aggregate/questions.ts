@@ -56,13 +56,13 @@ export const SUMS: readonly Question[] = [
   },
 ];
 
-/** A path through an array has no column. */
+/** A path with an index has no column. */
 export const SCAN: Question = {
   what: "a sum that must scan",
-  request: { filter: "", sum: "data.items[*].qty", groupBy: ["data.currency"] },
+  request: { filter: "", sum: "data.items[0].qty", groupBy: ["data.currency"] },
   sql: {
     key: "currency",
-    value: "(select sum((item ->> 'qty')::numeric) from jsonb_array_elements(items) as item)",
+    value: "(items -> 0 ->> 'qty')::numeric",
     where: "true",
   },
   target: 1.5,

@@ -3,13 +3,14 @@ import { parseArgs } from "node:util";
 import { openSearchStore, regroup } from "../search/store.ts";
 import { choose, positive } from "../support/options.ts";
 import { VERSION_OPTIONS } from "../support/versions.ts";
+import { measureArrays, measureLongArrays } from "./arrays.ts";
 import { measureLargest } from "./largest.ts";
 import { measureOpenSearch } from "./opensearch.ts";
 import { measureCold, measureScan, measureSums } from "./queries.ts";
 import { measureReceived, measureViewer } from "./readers.ts";
 import { measureStatistics } from "./statistics.ts";
 import { measureUngrouped } from "./ungrouped.ts";
-import { measureIngest, measureStore } from "./writing.ts";
+import { measureIngest, measureStore, ORDERS } from "./writing.ts";
 
 // `npm run bench -- aggregate`: times AggregateEvents over the week of events that `week` searches, and measures what
 // aggregations cost storing and ingest.
@@ -52,6 +53,9 @@ export async function run(args: readonly string[]): Promise<void> {
     "ungrouped",
     "statistics",
     "largest",
+    "arrays",
+    "long-arrays",
+    "store-orders",
     "store",
     "ingest",
   ]);
@@ -73,6 +77,14 @@ export async function run(args: readonly string[]): Promise<void> {
     if (parts.includes("statistics")) await measureStatistics(store, rounds, values.alone ? undefined : db);
     if (parts.includes("largest")) await measureLargest(store);
   }
+  if (parts.includes("arrays")) {
+    await using store = await openSearchStore(events, DAYS, "orders");
+    if (values.regroup) await regroup(store);
+    await using db = store.open({});
+    await measureArrays(store, rounds, values.alone ? undefined : db);
+  }
+  if (parts.includes("long-arrays")) await measureLongArrays();
+  if (parts.includes("store-orders")) await measureStore(values, events, [ORDERS]);
   if (parts.includes("store")) await measureStore(values, events);
   if (parts.includes("ingest")) await measureIngest(rounds, events);
 }

@@ -4,7 +4,7 @@ import { request } from "undici";
 
 import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structured-json.ts";
 
-import { createEvents } from "../persist/events.ts";
+import { createEvents, type Payloads } from "../persist/events.ts";
 import { BATCH_EVENTS, createBatches } from "../pipeline/load.ts";
 import { measureStoring } from "../pipeline/measure.ts";
 import { totalOf } from "../pipeline/steady.ts";
@@ -18,10 +18,27 @@ import { aggregate } from "./questions.ts";
 
 // What aggregations cost the writing of events. These parts fill installations of their own through the API.
 
-const PAYLOADS = [
+/** A kind of events whose storing is measured. */
+export interface StoredKind {
+  readonly what: string;
+  readonly payloads: Payloads | undefined;
+  readonly perRound: number;
+  /** The target for the ratio to the other version. */
+  readonly atMost: number;
+}
+
+const USUAL_KINDS: readonly StoredKind[] = [
   { what: "the usual events", payloads: undefined, perRound: 20_000, atMost: 1.04 },
   { what: "payloads like GitHub's", payloads: "github", perRound: 5_000, atMost: 1.15 },
-] as const;
+];
+
+/** Most of such a payload is in an array. */
+export const ORDERS: StoredKind = {
+  what: "orders with lines",
+  payloads: "lines",
+  perRound: 20_000,
+  atMost: 1.05,
+};
 
 /** It leaves out the term index, whose size swings by a fifth of the store's with the timing of its merges. */
 const STORE_BYTES = `select sum(case when relkind = 'r' then pg_total_relation_size(pg_class.oid) else -pg_relation_size(pg_class.oid) end)
@@ -31,8 +48,9 @@ const STORE_BYTES = `select sum(case when relkind = 'r' then pg_total_relation_s
 export async function measureStore(
   flags: Parameters<typeof compareVersions>[0],
   events: number,
+  kinds: readonly StoredKind[] = USUAL_KINDS,
 ): Promise<void> {
-  for (const { what, payloads, perRound, atMost } of PAYLOADS) {
+  for (const { what, payloads, perRound, atMost } of kinds) {
     const batches = Math.ceil((perRound * Math.min(1, events / 1_000_000)) / BATCH_EVENTS);
     const rounds = positive(flags, "rounds");
     const take = createBatches(batches * (rounds + 1), payloads);
@@ -70,7 +88,7 @@ const LATENCY_TARGETS = [
   ["p50", 0.5, 1.5],
   ["p99", 0.99, 3],
 ] as const;
-const BESIDE = { columns: "data.amount", scans: "data.items[*].qty" } as const;
+const BESIDE = { columns: "data.amount", scans: "data.items[0].qty" } as const;
 
 /** Compares the latency of publishing alone and beside aggregations that follow each other without a pause. */
 export async function measureIngest(rounds: number, events: number): Promise<void> {

@@ -2,6 +2,7 @@ import { encodedSize } from "#core/cloudevents/encoded-size.ts";
 import { type CloudEvent, type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 
+import { createOrder } from "../aggregate/order-events.ts";
 import { createRandom } from "../support/random.ts";
 import { createGithubPayload } from "./github.ts";
 
@@ -28,8 +29,8 @@ const WORDS =
 /** The number of Kafka partitions that the events are spread over. */
 export const LOG_PARTITIONS: number = 12;
 
-/** What events carry: an order that fills each to this many bytes, or a payload like GitHub's. */
-export type Payloads = number | "github";
+/** What events carry: an order that fills each to this many bytes, an order with lines, or a payload like GitHub's. */
+export type Payloads = number | "lines" | "github";
 
 /**
  * Creates a shop's events with unique ids, in time order.
@@ -83,10 +84,10 @@ export function createEvents(
       data: { bytes: encoder.encode(JSON.stringify(payload)), protoType: undefined },
     });
     const event = make();
-    const data =
-      payloads === "github"
-        ? createGithubPayload(random, time)
-        : { ...payload, signature: hex(payloads - encodedSize(event)) };
+    let data: unknown;
+    if (payloads === "github") data = createGithubPayload(random, time);
+    else if (payloads === "lines") data = createOrder(random);
+    else data = { ...payload, signature: hex(payloads - encodedSize(event)) };
     return {
       event: { ...event, data: { bytes: encoder.encode(JSON.stringify(data)), protoType: undefined } },
       acceptTime: time + 20,
