@@ -5,7 +5,7 @@ import { someAt } from "../filter/nodes.ts";
 import { printedField } from "../filter/print.ts";
 import { quoteFilterValue } from "../filter/quote.ts";
 import { type Segment } from "../filter/tree.ts";
-import { SEVERITY_NAMES } from "../search/severity.ts";
+import { severityNameOf } from "../search/severity.ts";
 import { arrayOf } from "./arrays.ts";
 import { type KeyField } from "./query.ts";
 
@@ -17,7 +17,7 @@ const NESTED = "{…}";
 /** An event's values in a field. Only a path with `[*]` can have several. */
 export function valuesOf(event: ExaminedEvent, field: KeyField): JsonNode[] {
   if (field.kind !== "data") {
-    const text = field.kind === "severity" ? severityKey(event.severity()) : textOf(event, field);
+    const text = field.kind === "severity" ? severityNameOf(event.severity()) : textOf(event, field);
     return text === undefined ? [] : [text];
   }
   return valuesAt(event.json() ?? null, field.path);
@@ -31,11 +31,6 @@ export function valuesAt(node: JsonNode, path: readonly Segment[], depth: number
     return false;
   });
   return values;
-}
-
-/** The name of the range that has an OpenTelemetry severity number. */
-export function severityKey(severity: number | undefined): string | undefined {
-  return SEVERITY_NAMES[Math.ceil((severity ?? 0) / 4) - 1];
 }
 
 /** A value as a group's key. Keys are text, so 7 and "7" are one group. Null stands for null and for a missing value. */
