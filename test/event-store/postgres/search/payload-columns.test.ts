@@ -34,6 +34,7 @@ import { expire } from "../../../support/persist.ts";
 import { type EventSketch, openDatabase } from "../../../support/postgres/fixture.ts";
 import { checkOutReleased, RELEASES } from "../../../support/programs/released.ts";
 import { recordStatements } from "../../../support/recorded-statements.ts";
+import { hasHistory } from "../../../support/repository.ts";
 import { createRandom } from "../../../support/random.ts";
 import { claim, fill, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
 import { aggregateInSql, type SqlRequest, type SqlTotals } from "./plain-sql.ts";
@@ -650,7 +651,7 @@ test("an erased value and an erased member name leave the list columns", async (
   expect(await scannedFor(db, "", REVENUE)).toBe(0);
 });
 
-test(
+test.runIf(hasHistory())(
   "an erasure by Weir 0.14 leaves nothing in the list columns, and sums stay right",
   { tags: "slow" },
   async () => {
