@@ -201,7 +201,7 @@ test("a row's time is the start of its shortest period", async () => {
   ]);
 });
 
-test("a server on a Node.js without Temporal gives the same periods", async () => {
+test("a server on a Node.js without Temporal gives the same periods", { tags: "slow" }, async () => {
   vi.stubEnv("WEIR_TEST_NODE_FLAGS", "--no-harmony-temporal");
   onTestFinished(() => void vi.unstubAllEnvs());
   await using other = await startWeir({ databaseUrl: site.weir.databaseUrl });
