@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { expect, test } from "vitest";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";
+import { freePort } from "../../dev/process/ports.ts";
 import { queryOnce } from "../support/postgres/query.ts";
 import { diagnose } from "../support/postgres/diagnose.ts";
 import { createClients, rejectionOf } from "../support/server/clients.ts";
@@ -18,10 +19,16 @@ test("with the log in PostgreSQL, a read-only or closed database is named as the
   const WEIR_TOKEN = await createApiKey({ databaseUrl: database.url });
   const publisher = await createApiKey({ databaseUrl: database.url }, { scopes: ["events.write"] });
   const reader = await createApiKey({ databaseUrl: database.url }, { scopes: ["sources.read"] });
-  await using weir = await startWeir({ eventLog: "postgres", databaseUrl: database.url, env: WITHOUT_JWT });
+  // The main port would need an API key, which cannot be checked during the outage.
+  const WEIR_METRICS_PORT = String(await freePort());
+  await using weir = await startWeir({
+    eventLog: "postgres",
+    databaseUrl: database.url,
+    env: { ...WITHOUT_JWT, WEIR_METRICS_PORT },
+  });
   const cli = (...args: string[]) => runWithEnv({ WEIR_URL: weir.baseUrl, WEIR_TOKEN }, args);
   const status = async () => (await cli("status")).stdout;
-  const metrics = () => weir.metrics();
+  const metrics = async () => (await fetch(`http://127.0.0.1:${WEIR_METRICS_PORT}/metrics`)).text();
   const name = new URL(database.url).pathname.slice(1);
   const otherUrl = Object.assign(new URL(database.url), { pathname: "/postgres" }).href;
   const alter = (change: string) => queryOnce(otherUrl, `alter database ${name} ${change}`);
