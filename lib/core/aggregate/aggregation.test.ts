@@ -400,6 +400,8 @@ test.each([
   [{ groupBy: ["quarter"] }, "or by minute, 5m, 10m, 15m, 30m, hour, day, week or month"],
   [{ groupBy: ["1h"] }, '"1h". To group by time, use minute'],
   [{ groupBy: ["day,type"] }, "Name one field at a time, instead of a list"],
+  [{ sum: "number(data.n)" }, "number() works only in filters. Name the field alone"],
+  [{ groupBy: ["timestamp(data.at)"] }, "timestamp() works only in filters. To group by time, use a period"],
   [{ groupBy: ["hours"] }, "Did you mean hour?"],
   [{ groupBy: ["partition"] }, "A position in the event log"],
   [{ percentileOf: "latency" }, 'percentiles of "latency". Write data.latency'],
