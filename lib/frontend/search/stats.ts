@@ -17,7 +17,7 @@ export { PERIOD_MS, TIME_UNITS, type TimeUnit } from "#core/aggregate/names.ts";
 export const NO_VALUE = "(none)";
 
 const STORING_BEHIND =
-  "Some events may not be stored yet, because they wait in the event log or in an outbox. Only stored events are counted. Check `weir status`, and try again.";
+  "Some events may not be stored yet, because they wait in the event log or in an outbox. Only stored events are counted. Check `weir status` and `weir outbox list`, and try again.";
 const MAY_BE_LOST =
   "Some accepted events were skipped or may be lost, so they are not counted. `weir status` tells an operator what to do.";
 const DEAD_LETTERS =
