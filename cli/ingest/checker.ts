@@ -1,4 +1,5 @@
 import { withoutKeyOfAnotherEvent } from "../../lib/frontend/cloudevents/keys.ts";
+import { isKnownLevel } from "../../lib/frontend/cloudevents/severity.ts";
 import { attributeOf, type CloudEvent, dataOf } from "../../sdk/index.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { isJsonType, jsonTextOf } from "../output/payload.ts";
@@ -72,6 +73,18 @@ export function createChecker(print: (message: string) => void, isDryRun = false
     hasForgotten = true;
   });
 
+  const unknownLevels = new Set<string>();
+  const warnAboutLevel = (level: string | undefined, field: string, line: number): void => {
+    if (level === undefined) {
+      report("missing levels", 1, line, `warning: This row has no ${field}, so its event has no severity.`);
+      return;
+    }
+    if (isKnownLevel(level) || unknownLevels.has(level) || unknownLevels.size > MAX_MESSAGES) return;
+    unknownLevels.add(level);
+    const text = `warning: Weir does not know the level ${JSON.stringify(level)}, so events with it have no severity. Find them by ext.severitytext.`;
+    report("unknown levels", MAX_MESSAGES, line, text);
+  };
+
   const warnAbout = (event: CloudEvent, { line, row }: InputRecord): void => {
     const [data, type, time] = [
       dataOf(event),
@@ -99,6 +112,8 @@ export function createChecker(print: (message: string) => void, isDryRun = false
         line,
         `warning: This row has no ${subjectFrom}, so its event has no subject.`,
       );
+    const severityFrom = row?.options.severityFrom;
+    if (severityFrom !== undefined) warnAboutLevel(attributeOf(event, "severitytext"), severityFrom, line);
     if (time === undefined && isDryRun)
       report("missing times", 1, line, "warning: This event has no time, which Weir requires by default.");
   };

@@ -18,5 +18,6 @@ export interface RowOptions extends Notation {
   readonly timeFrom: string;
   readonly idFrom?: string | undefined;
   readonly subjectFrom?: string | undefined;
+  readonly severityFrom?: string | undefined;
   readonly numbers?: readonly string[] | undefined;
 }

@@ -52,8 +52,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       has: "--rows-as-data",
       before: `
         printf 'Dropoff time,Passengers,Fare\\n%s 12:00,2,21.50\\n' ${LAST_MONTH}-02 > trips.csv
-        printf '{"meta":{"ts":%s},"user":{"id":7}}\\n' $(date +%s) > app.jsonl`,
-      after: `${stored("data.Fare > 20")}; ${stored("source = /app AND subject:*")}`,
+        printf '{"meta":{"ts":%s},"user":{"id":7},"level":"WARNING"}\\n' $(date +%s) > app.jsonl`,
+      after: `${stored("data.Fare > 20")}; ${stored("source = /app AND subject:* AND severity >= WARN")}`,
       prints: /"type":"trip\.ended","time":"[\d-]+T12:00:00-0[45]:00"[^]*"subject":"7"/,
     },
     {

@@ -44,12 +44,12 @@ function parseObject(json: string, defaultId: string | undefined, options: RowOp
   if (options.numbers !== undefined)
     throw new UsageError("--numbers is only for tables. A JSON object is sent as it is.");
 
-  const { timeFrom, idFrom, subjectFrom } = options;
+  const { timeFrom, idFrom, subjectFrom, severityFrom } = options;
   const texts = new Map<string, string>();
-  for (const field of [timeFrom, idFrom, subjectFrom]) {
+  for (const field of [timeFrom, idFrom, subjectFrom, severityFrom]) {
     if (field === undefined) continue;
     let value = valueAt(object, field);
-    if (value === undefined && field !== subjectFrom) {
+    if (value === undefined && (field === timeFrom || field === idFrom)) {
       const names = Object.keys(object).slice(0, MAX_SHOWN_FIELDS).join(", ");
       return invalidField(field, `The object has no such field. It has: ${names}.`);
     }

@@ -32,6 +32,10 @@ export function addRowOptions(command: WeirCommand): void {
     ),
     new Option("--subject-from <field>", "the column or field with the event's subject"),
     new Option(
+      "--severity-from <field>",
+      "the column or field with the name of a log level, such as WARNING",
+    ),
+    new Option(
       "--numbers <columns>",
       "the columns whose cells are numbers, separated by commas; other cells stay text",
     ).argParser(parseColumns),
@@ -55,12 +59,12 @@ function parseColumns(text: string): readonly string[] {
 
 /** Returns the options of --rows-as-data, or undefined without that flag. Throws a UsageError if they are invalid. */
 export function rowOptionsOf(flags: RowFlags): RowOptions | undefined {
-  const { source, type, timeFrom, idFrom, subjectFrom, numbers } = flags;
+  const { source, type, timeFrom, idFrom, subjectFrom, severityFrom, numbers } = flags;
   if (flags.rowsAsData === undefined) {
-    if ([source, type, timeFrom, idFrom, subjectFrom, numbers].every((value) => value === undefined))
-      return undefined;
+    const values = [source, type, timeFrom, idFrom, subjectFrom, severityFrom, numbers];
+    if (values.every((value) => value === undefined)) return undefined;
     throw new UsageError(
-      "--source, --type, --time-from, --id-from, --subject-from and --numbers need --rows-as-data.",
+      "--source, --type, --time-from, --id-from, --subject-from, --severity-from and --numbers need --rows-as-data.",
     );
   }
   if (!source || !type || !timeFrom) {
@@ -68,12 +72,12 @@ export function rowOptionsOf(flags: RowFlags): RowOptions | undefined {
       "--rows-as-data needs --source, --type and --time-from, as in --source /shop --type com.acme.sale.made --time-from 'Sold at'.",
     );
   }
-  if (idFrom === "" || subjectFrom === "")
-    throw new UsageError("--id-from and --subject-from need the name of a column or field.");
+  if ([idFrom, subjectFrom, severityFrom].includes(""))
+    throw new UsageError("--id-from, --subject-from and --severity-from need the name of a column or field.");
   const { violations } = parseCloudEvent(JSON.stringify({ specversion: "1.0", id: "1", source, type }));
   if (violations !== undefined)
     throw new UsageError(violations.map(({ field, description }) => `--${field}: ${description}`).join(" "));
-  return { source, type, timeFrom, idFrom, subjectFrom, numbers, ...notationOf(flags) };
+  return { source, type, timeFrom, idFrom, subjectFrom, severityFrom, numbers, ...notationOf(flags) };
 }
 
 /** Returns the notation that the command line gives, and otherwise the saved one. */

@@ -6,16 +6,22 @@ import { createChecker } from "../checker.ts";
 import { type ReadOptions, readRecords } from "../records.ts";
 import { createRowIds } from "./ids.ts";
 import { toJsonNumber } from "./number.ts";
+import { rowOptionsOf } from "./options.ts";
 import { readTime } from "./time.ts";
 import { type Notation } from "../reading-options.ts";
 
 const ROWS: ReadOptions = { rowsAsData: true, source: "/s", type: "t", timeFrom: "Sold at" };
 const AT = "2026-11-01T09:30:00Z";
 
-type Result = Partial<Record<"id" | "time" | "subject" | "data" | "refused", string | undefined>>;
+type Result = Partial<Record<"id" | "time" | "subject" | "level" | "data" | "refused", string | undefined>>;
 
-async function read(name: string, input: string | Buffer, options: ReadOptions = ROWS): Promise<Result[]> {
-  const checker = createChecker(() => {});
+async function read(
+  name: string,
+  input: string | Buffer,
+  options: ReadOptions = ROWS,
+  print: (message: string) => void = () => {},
+): Promise<Result[]> {
+  const checker = createChecker(print);
   const results: Result[] = [];
   for await (const record of readRecords(Readable.from([Buffer.from(input)]), name, options, () => {})) {
     const checked = checker.check(record);
@@ -28,6 +34,7 @@ async function read(name: string, input: string | Buffer, options: ReadOptions =
       id: event.id,
       time: attributeOf(event, "time"),
       subject: attributeOf(event, "subject"),
+      level: attributeOf(event, "severitytext"),
       data: Buffer.from(dataOf(event)!).toString(),
     });
   }
@@ -107,6 +114,9 @@ describe("a table", () => {
   test.each<[string | Buffer, ReadOptions, string]>([
     ["sold at,Total\n", ROWS, 'the column "Sold at" that --time-from names'],
     ["Sold at,Sum\n", options, 'no column "Total". Its header is "Sold at,Sum"'],
+    [clean, { ...ROWS, severityFrom: "Level" }, 'no column "Level"'],
+    [clean, { ...ROWS, severityFrom: "" }, "need the name of a column"],
+    [clean, { severityFrom: "Code" }, "need --rows-as-data"],
     ["Sold at,A,A\n", ROWS, '"A" twice'],
     ['Sold at,"Net\ntotal"\n', ROWS, "line break"],
     [Buffer.from("Sold at,Stück\n", "latin1"), ROWS, "--encoding"],
@@ -159,6 +169,45 @@ describe("a log", () => {
 
   test("stops at --numbers, which would have no effect", async () => {
     await expect(read("a.json", line, { ...options, numbers: ["n"] })).rejects.toThrow("only for tables");
+  });
+});
+
+describe("--severity-from", () => {
+  const options = { ...ROWS, severityFrom: "level" };
+  const logOf = (levels: readonly unknown[]): string =>
+    levels.map((level) => JSON.stringify({ "Sold at": AT, level })).join("\n");
+
+  test("takes a level's name from a log or a table, and refuses a number", async () => {
+    const levels = ["WARNING", "info ", "SUCCESS", undefined, 30];
+    const expected = [
+      { level: "WARNING" },
+      { level: "info" },
+      { level: "SUCCESS" },
+      { level: undefined, time: AT },
+      refused("level: The level is a number"),
+    ];
+    expect(await read("a.json", logOf(levels), options)).toMatchObject(expected);
+    const rows = levels.map((level) => `${AT},${String(level ?? "")}\n`);
+    expect(await read("a.csv", `Sold at,level\n${rows.join("")}`, options)).toMatchObject(expected);
+  });
+
+  test("warns once of each unknown level, and once of rows without a level", async () => {
+    const messages: string[] = [];
+    const log = logOf(["WARNING", "SUCCESS", "SUCCESS", undefined, null, "silly"]);
+    await read("a.json", log, options, (message) => messages.push(message));
+    expect(messages.filter((message) => message.includes("no severity"))).toEqual([
+      expect.stringContaining(':2: warning: Weir does not know the level "SUCCESS"'),
+      expect.stringContaining(":4: warning: This row has no level"),
+      expect.stringContaining(':6: warning: Weir does not know the level "silly"'),
+    ]);
+  });
+
+  test("is among the options that are saved, and applies to a refused row", async () => {
+    const row = { id: "kept-1", options: rowOptionsOf(options) };
+    const entry = { line: 1, reason: "", message: "", violations: [], record: logOf(["ERROR"]), row };
+    expect(await read("a.refused.ndjson", JSON.stringify(entry), {})).toMatchObject([
+      { id: "kept-1", level: "ERROR" },
+    ]);
   });
 });
 

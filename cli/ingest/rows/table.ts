@@ -59,8 +59,10 @@ function parseHeader(text: string, options: RowOptions): Header | undefined {
       throw new UsageError(`The header has the column ${shown(name)} twice. Rename one of them.`);
     seen.add(name);
   }
-  const { idFrom, subjectFrom, numbers = [] } = options;
-  const missing = [idFrom, subjectFrom, ...numbers].find((name) => name !== undefined && !seen.has(name));
+  const { idFrom, subjectFrom, severityFrom, numbers = [] } = options;
+  const missing = [idFrom, subjectFrom, severityFrom, ...numbers].find(
+    (name) => name !== undefined && !seen.has(name),
+  );
   if (missing !== undefined)
     throw new UsageError(`The table has no column ${shown(missing)}. Its header is ${shown(text)}.`);
   return header;
