@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import { beforeAll, describe, expect, test } from "vitest";
 
 import { Aggregation } from "#core/aggregate/aggregation.ts";
+import { withArrayConditions } from "#core/aggregate/array-conditions.ts";
 import { erasedFilterOf } from "#core/aggregate/gaps.ts";
 import { type AggregateRequest, planAggregation } from "#core/aggregate/query.ts";
 import { describeGroup } from "#core/aggregate/result.ts";
@@ -75,7 +76,8 @@ export function testAggregates(subject: StoreUnderTest): void {
     request: AggregateRequest,
     visibility: Visibility = ALL_EVENTS,
   ): AggregateQuery {
-    const plan = planAggregation(request);
+    const requested = planAggregation(request);
+    const plan = requested.ok ? withArrayConditions(requested.value, filterOf(text), NOW) : requested;
     if (!plan.ok) throw new Error(plan.violations[0].description);
     return { filter: filterOf(text), now: NOW, visibility, plan: plan.value };
   }

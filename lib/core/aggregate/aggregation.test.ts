@@ -2,9 +2,8 @@ import { expect, test } from "vitest";
 
 import { toErased } from "../erasures/erased.ts";
 import { TENANT_FIELDS } from "../filter/field.ts";
-import { filterOf, type Sketch, stored } from "../testing/event-sketch.ts";
+import { type Sketch, stored } from "../testing/event-sketch.ts";
 import { Aggregation } from "./aggregation.ts";
-import { checkArrayConditions } from "./arrays.ts";
 import { type AggregateRequest, planAggregation } from "./query.ts";
 import { describeGroup } from "./result.ts";
 import { sortedGroups, summaryOf, totalsOfAll } from "../testing/aggregation.ts";
@@ -185,35 +184,6 @@ test("elements can be grouped by several of their fields and by their event's, a
     ["tea", "ann", "L", "10", undefined],
     ["cola", "ann", "S", "3", undefined],
   ]);
-});
-
-function refusalOf(filter: string, request: AggregateRequest): string | undefined {
-  const result = checkArrayConditions(filterOf(filter), start(request).plan);
-  return result.ok ? undefined : result.violations[0].description;
-}
-
-test.each<[string, AggregateRequest, string]>([
-  [`${SKU} = cola`, { sum: CENTS }, `weir stats '${SKU} = "cola"' --by '${SKU}' --sum '${CENTS}'`],
-  [`${SKU} = "it's"`, { distinct: CENTS }, String.raw`"it'\''s"' --by '${SKU}' --distinct '${CENTS}'`],
-  [`type = a OR ${SKU} != cola`, { groupBy: ["day"], avg: CENTS }, `--by day --by '${SKU}' --avg '${CENTS}'`],
-  [`${SKU}:*`, { percentileOf: CENTS, max: "data.total" }, `--by '${SKU}' --percentile-of '${CENTS}'`],
-  [`number(${CENTS}) > 5`, REVENUE, `--by '${SKU}' --by '${CENTS}' --sum '${CENTS}'`],
-  [`${SKU} = ${"x".repeat(400)}`, { sum: CENTS }, `weir stats FILTER --by '${SKU}' --sum '${CENTS}'`],
-  ["data.lines[*].tags[*] = new", { sum: CENTS }, "Remove that condition"],
-  [`${SKU} = cola`, { groupBy: ["day", "type", "source"], sum: CENTS }, "Remove that condition"],
-])("the filter %s is refused for %j, with a call that answers it", (filter, request, advice) => {
-  expect(refusalOf(filter, request)).toContain(advice);
-});
-
-test.each<[string, AggregateRequest]>([
-  [`${SKU} = cola`, REVENUE],
-  [`${SKU} = cola`, { sum: "data.total" }],
-  [`${SKU} = cola`, { sum: "data.fees[*].cents" }],
-  [`${SKU} = cola`, { groupBy: ["data.lines[*].size"] }],
-  [`${CENTS}:* data.lines[*]:* data.lines:*`, { sum: CENTS }],
-  ["data.lines[0].sku = cola", { sum: CENTS }],
-])("the filter %s is accepted for %j", (filter, request) => {
-  expect(refusalOf(filter, request)).toBeUndefined();
 });
 
 test("an aggregation that is refused memory in the middle of a batch leaves nothing for the next", () => {

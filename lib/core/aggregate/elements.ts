@@ -21,10 +21,19 @@ interface Statistic {
   addColumn(batch: Batch, column: ValueColumn): void;
 }
 
-/** Adds the values of a batch's rows to a statistic, and marks their gaps. A row is missing only if no element has a value. */
-export function addColumn(statistic: Statistic, batch: Batch, column: ValueColumn | ListColumn): void {
+/**
+ * Adds the values of a batch's rows to a statistic, and marks their gaps. A row is missing if it has no elements, or one has no value.
+ *
+ * @param isOptional makes a row missing only if none of its elements has a value.
+ */
+export function addColumn(
+  statistic: Statistic,
+  batch: Batch,
+  column: ValueColumn | ListColumn,
+  isOptional: boolean,
+): void {
   if (!("starts" in column)) return statistic.addColumn(batch, column);
-  const count = listValues(batch, column);
+  const count = listValues(batch, column, isOptional ? 0 : GAP.missing);
   const gaps = GAPS.subarray(0, count).fill(0);
   const rows = ELEMENTS.subarray(0, count);
   statistic.addColumn({ groupCount: batch.groupCount, rows, indexes: INDEXES, gaps }, column.values);
@@ -32,7 +41,11 @@ export function addColumn(statistic: Statistic, batch: Batch, column: ValueColum
 }
 
 /** Lists the elements that have a value, with their groups and their events' places in the batch. Returns their number. */
-function listValues({ rows, indexes, gaps }: Batch, { starts, values, isDense }: ListColumn): number {
+function listValues(
+  { rows, indexes, gaps }: Batch,
+  { starts, values, isDense }: ListColumn,
+  gapWithoutValue: number,
+): number {
   const { length } = rows;
   let count = 0;
   for (let at = 0; at < length; at += 1) {
@@ -41,7 +54,10 @@ function listValues({ rows, indexes, gaps }: Batch, { starts, values, isDense }:
     const end = starts[row + 1]!;
     const countBefore = count;
     for (let element = starts[row]!; element < end; element += 1) {
-      if (!isDense && values.valueAt(element) === undefined) continue;
+      if (!isDense && values.valueAt(element) === undefined) {
+        gaps[at]! |= gapWithoutValue;
+        continue;
+      }
       ELEMENTS[count] = element;
       INDEXES[count] = group;
       OWNERS[count] = at;
@@ -79,6 +95,24 @@ export function elementsOf(rows: ArrayLike<number>, { starts, size }: ListColumn
       OWNERS[count] = row;
       count += 1;
     }
+  }
+  return { elements: ELEMENTS.subarray(0, count), owners: OWNERS.subarray(0, count) };
+}
+
+/**
+ * Narrows the result of {@link elementsOf}, which is not valid afterwards.
+ *
+ * @param isKept By element: 1 to keep it, or else 0.
+ */
+export function keepElements({ elements, owners }: Elements, isKept: Uint8Array): Elements {
+  const { length } = elements;
+  let count = 0;
+  for (let at = 0; at < length; at += 1) {
+    const element = elements[at]!;
+    // The next element overwrites this one, unless the list grows to include it.
+    ELEMENTS[count] = element;
+    OWNERS[count] = owners[at]!;
+    count += isKept[element]!;
   }
   return { elements: ELEMENTS.subarray(0, count), owners: OWNERS.subarray(0, count) };
 }

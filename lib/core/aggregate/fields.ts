@@ -6,6 +6,7 @@ import { printedField } from "../filter/print.ts";
 import { quoteFilterValue } from "../filter/quote.ts";
 import { type Segment } from "../filter/tree.ts";
 import { severityNameOf } from "../search/severity.ts";
+import { ANY_ELEMENT } from "../search/terms.ts";
 import { arrayOf } from "./arrays.ts";
 import { type KeyField } from "./query.ts";
 
@@ -31,6 +32,14 @@ export function valuesAt(node: JsonNode, path: readonly Segment[], depth: number
     return false;
   });
   return values;
+}
+
+/** Whether a path leads to a value through every element of each array on it, and none is empty. `depth` is as in {@link valuesAt}. */
+export function hasEveryValue(node: JsonNode, path: readonly Segment[], depth: number): boolean {
+  const elementDepth = path.indexOf(ANY_ELEMENT, depth) + 1;
+  if (elementDepth === 0) return someAt(node, path, depth, () => true);
+  const elements = valuesAt(node, path.slice(0, elementDepth), depth);
+  return elements.length > 0 && elements.every((each) => hasEveryValue(each, path, elementDepth));
 }
 
 /** A value as a group's key. Keys are text, so 7 and "7" are one group. Null stands for null and for a missing value. */
@@ -60,6 +69,11 @@ export function conditionOf(field: KeyField, key: string | null): string | undef
     const scalars = ['>= ""', ">= 0", "< 0", "= true", "= false", "= null"].map((test) => `${name} ${test}`);
     return `(${asString} OR (${name}:* AND NOT (${scalars.join(" OR ")})))`;
   }
-  const isLiteral = /^(?:true|false|0|-?(?:[1-9]\d*|(?:0|[1-9]\d*)\.\d*[1-9]))$/.test(key);
-  return isLiteral ? `(${asString} OR ${name} = ${key})` : asString;
+  return literalOf(key) === undefined ? asString : `(${asString} OR ${name} = ${key})`;
+}
+
+/** The number or boolean that has a key, besides the string. Undefined if there is none. */
+export function literalOf(key: string): JsonNode | undefined {
+  if (key === "true" || key === "false") return key === "true";
+  return /^(?:0|-?(?:[1-9]\d*|(?:0|[1-9]\d*)\.\d*[1-9]))$/.test(key) ? decimalOf(key) : undefined;
 }

@@ -132,7 +132,12 @@ export function describeGaps(
     ...(stats.storingBehind ? [STORING_BEHIND] : []),
     ...(stats.mayBeLost ? [MAY_BE_LOST] : []),
     ...(stats.deadLetters ? [DEAD_LETTERS] : []),
-    ...some(missing, "event has", "events have", `no ${[...allFields].join(" or ")}${uncountable}.`),
+    ...some(
+      missing,
+      "event has",
+      "events have",
+      `no ${[...allFields].join(" or ")}${uncountable}.${explainElements([...allFields])}`,
+    ),
     ...some(
       notNumbers,
       "event has",
@@ -191,4 +196,13 @@ export function isGroupingName(filter: string): boolean {
 export function filterErrors(filter: string): string[] {
   const parsed = parseFilter(filter);
   return parsed.ok ? [] : parsed.violations.map(({ description }) => description);
+}
+
+/** What to add about events that lack some fields, if one of those is in an array. */
+function explainElements(fields: readonly string[]): string {
+  if (!fields.some((field) => field.includes("[*]"))) return "";
+  const rule = " An event counts here if even one of its elements has none.";
+  // Beside other fields, or through nested arrays, the server may refuse the presence test.
+  const isSimple = fields.length === 1 && fields[0]!.split("[*]").length === 2;
+  return isSimple ? `${rule} To leave out such elements, add ${fields[0]!}:* to the filter.` : rule;
 }

@@ -337,6 +337,11 @@ test("gives a row for each product in an array, and refuses a sum that would pas
   expect((await get(query)).status).toBe(400);
   expect((await get(`${query}&by=data.lines[*].sku`)).body).toMatchObject({
     count: 1,
+    sum: 100,
+    rows: [{ "data.lines[*].sku": "cola", sum: 100 }],
+  });
+  expect((await get("filter=type=order&sum=data.lines[*].cents&by=data.lines[*].sku")).body).toMatchObject({
+    count: 1,
     rows: [
       { "data.lines[*].sku": "chips", sum: 500 },
       { "data.lines[*].sku": "cola", sum: 100 },

@@ -153,6 +153,13 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       const shown = /weir stats '(.+)' --by '(.+)' --sum '(.+)'/.exec(stderr)!;
       const { stdout } = await run(shown[1]!, "--by", shown[2]!, "--sum", shown[3]!);
       expect(stdout).toMatch(/^cola +2 +250$/m);
+      expect(stdout).not.toMatch(/chips|750/);
+    });
+
+    test("the command says how to leave out the lines without a field of the product", async () => {
+      const { code, stdout } = await run("source = /orders", "--sum", "data.lines[*].tax");
+      expect(code).toBe(4);
+      expect(stdout).toContain("add data.lines[*].tax:* to the filter");
     });
 
     test.each([

@@ -531,8 +531,13 @@ export const ExportEventsResponseSchema: GenMessage<ExportEventsResponse> = /*@_
  */
 export type AggregateEventsRequest = Message<"weir.v1.AggregateEventsRequest"> & {
   /**
-   * Same as in SearchEventsRequest. It selects whole events, so a condition on the elements of an array that the request
-   * computes with is refused, unless `group_by` has the field that the condition tests.
+   * Same as in SearchEventsRequest. If `group_by` has a field of an array's elements, the conditions on those elements
+   * select elements too: the groups and the totals cover only the elements that meet them all, and the events that have
+   * such an element. A condition on that array is refused if it is negated, is joined by OR to a condition on the whole
+   * event, or is at another level of nesting.
+   *
+   * Without such a grouping, the filter selects only whole events. A condition on an array that the request computes
+   * with is then refused, except for a presence test of the computed path or of its beginning.
    *
    * @generated from field: string filter = 1;
    */
@@ -545,7 +550,7 @@ export type AggregateEventsRequest = Message<"weir.v1.AggregateEventsRequest"> &
    *
    * A path with [*], such as "data.lines[*].sku", puts each element of the array into its own group. The fields to
    * compute with must then be inside those elements, and a second array and `latest` are refused. An event counts once
-   * in each of its groups and once in the totals, and is `missing` if any of its elements lacks a field, or it has none.
+   * in each of its groups and once in the totals.
    *
    * @generated from field: repeated string group_by = 2;
    */
@@ -794,7 +799,8 @@ export type AggregateResult = Message<"weir.v1.AggregateResult"> & {
 
   /**
    * How many events lack a field of `sum`, `avg`, `min`, `max`, `percentile_of` or `distinct`, or have a payload that
-   * cannot be read.
+   * cannot be read. With [*], an event counts here if it has no elements, or if any of them lacks the field, although
+   * its other values are used. A presence test in the filter, such as data.lines[*].cents:*, leaves such elements out.
    *
    * @generated from field: int64 missing = 7;
    */
@@ -987,7 +993,8 @@ export type AggregateGroup = Message<"weir.v1.AggregateGroup"> & {
 
   /**
    * A filter that narrows the request's events to this group. Unset if no filter can: if a value is too long, if the
-   * key of an element is null or "{…}", or if `group_by` has two fields of the elements.
+   * key of an element is null or "{…}", if `group_by` has two fields of the elements, or if the key alone does not
+   * decide whether an element meets the request's conditions.
    *
    * @generated from field: optional string filter = 10;
    */

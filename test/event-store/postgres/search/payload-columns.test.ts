@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 
 import { Aggregation } from "#core/aggregate/aggregation.ts";
+import { withArrayConditions } from "#core/aggregate/array-conditions.ts";
 import { MAX_ELEMENTS } from "#core/aggregate/columns.ts";
 import { TIME_UNITS } from "#core/aggregate/names.ts";
 import { type AggregateRequest, planAggregation } from "#core/aggregate/query.ts";
@@ -91,7 +92,8 @@ function queryOf(
   request: AggregateRequest,
   visibility: Visibility = ALL_EVENTS,
 ): AggregateQuery {
-  const plan = planAggregation(request);
+  const requested = planAggregation(request);
+  const plan = requested.ok ? withArrayConditions(requested.value, filterOf(text), NOW) : requested;
   if (!plan.ok) throw new Error(plan.violations[0].description);
   return { filter: restrictFilter(filterOf(text), visibility), now: NOW, visibility, plan: plan.value };
 }
@@ -256,11 +258,20 @@ const QUESTIONS: readonly Parameters<typeof queryOf>[] = [
   [`receive_time < "${BOUND}"`, { groupBy: ["hour"], sum: "data.cents", latest: true }],
   ["receive_time >= now-2d receive_time <= now-1d time < now-20h", { sum: "data.v" }, ACME],
   [`NOT receive_time > "${BOUND}" OR data.k = c1`, { groupBy: ["subject"], sum: "data.tiny" }],
-  ["", { groupBy: ["data.k"], sum: "data.lines[*].n", max: "data.lines[*].parts[*].n", latest: true }],
+  ["", { groupBy: ["data.k"], sum: "data.lines[*].n", latest: true }],
+  ["data.lines[*].parts[*].n:*", { groupBy: ["data.k"], max: "data.lines[*].parts[*].n" }],
+  [
+    "data.lines[*].v:*",
+    { sum: "data.lines[*].v", percentileOf: "data.lines[*].v", distinct: "data.lines[*].v" },
+  ],
+  [
+    "data.lines[*].sku = a OR NOT data.lines[*].parts[*].n = null",
+    { groupBy: ["data.k"], sum: "data.cents" },
+  ],
   ["", { sum: "data.lines[*].v", min: "data[*]", percentileOf: "data.v[*]", distinct: "data.lines[*].sku" }],
   ["", { groupBy: ["data.lines[*].sku"], sum: "data.lines[*].n", distinct: "data.lines[*].v" }, ACME],
   [
-    "data.lines[*].sku IN (a, 7) OR NOT data.lines[*].n > 1",
+    "data.lines[*].sku IN (a, 7) OR data.lines[*].n > 1",
     {
       groupBy: ["day", "data.lines[*].sku", "subject"],
       avg: "data.lines[*].v",
@@ -268,11 +279,22 @@ const QUESTIONS: readonly Parameters<typeof queryOf>[] = [
     },
   ],
   [
-    "data.lines[*].parts[*].n = null",
+    "data.lines[*].v = null OR data.lines[*] = 7 OR data.lines[*].none:*",
     { groupBy: ["data.lines[*].n", "data.lines[*]"], max: "data.lines[*].none" },
   ],
-  ["NOT data.lines[*].v:*", { groupBy: ["data.lines[*].none", "data.k"], sum: "data.lines[*].n" }],
-  ["number(data.lines[*].v) > 1", { groupBy: ["data.lines[*].parts[*].n"] }],
+  ["NOT data.v:*", { groupBy: ["data.lines[*].none", "data.k"], sum: "data.lines[*].n" }],
+  ["data.lines[*].parts:*", { groupBy: ["data.lines[*].none"] }],
+  ["", { groupBy: ["data.lines[*].parts[*].n"] }],
+  ["data.lines[*].parts[*].n > 5000", { groupBy: ["data.lines[*].parts[*].n"] }],
+  [
+    'number(data.lines[*].v) > 1 NOT data.k = c1 (data.lines[*].sku = "b*" OR data.lines[*].n < 0)',
+    { groupBy: ["data.k", "data.lines[*].sku"], sum: "data.lines[*].v", distinct: "data.lines[*].n" },
+  ],
+  [
+    "data.lines[*].n > 0 data.lines[*].n < 3",
+    { groupBy: ["data.lines[*].sku"], sum: "data.lines[*].n" },
+    limitedToViewer(["pa*"], filterOf("data.lines[*].sku = a")!),
+  ],
 ];
 const RANKS = [50, 0, 100, 25, 99.9, 12.5];
 const SQL_QUESTIONS: readonly (readonly [filter: string, request: Omit<SqlRequest, "percentiles">])[] = [
@@ -602,7 +624,7 @@ test("only the events with a very long array are scanned, and only for the paths
   );
   const expectScans = async (): Promise<void> => {
     expect(await scannedFor(db, "", REVENUE)).toBe(1);
-    expect(await scannedFor(db, "", { sum: "data.lines[*].parts[*]" })).toBe(2);
+    expect(await scannedFor(db, "data.lines[*].parts[*]:*", { sum: "data.lines[*].parts[*]" })).toBe(2);
     expect(await scannedFor(db, "", { sum: "data.lines[*].only" })).toBeLessThanOrEqual(2);
     expect(await scannedFor(db, "", { sum: "data.fees[*]", max: "data.v" })).toBe(0);
   };
