@@ -7,7 +7,8 @@ import { sortedGroups, totalsOfAll } from "../testing/aggregation.ts";
 import { filterOf, stored } from "../testing/event-sketch.ts";
 import { Aggregation } from "./aggregation.ts";
 import { withArrayConditions } from "./array-conditions.ts";
-import { type AggregatePlan, type AggregateRequest, planAggregation } from "./query.ts";
+import { type AggregatePlan } from "./plan.ts";
+import { type AggregateRequest, planAggregation } from "./query.ts";
 import { describeGroup } from "./result.ts";
 
 const NOW = Date.parse("2026-12-01T00:00:00Z");

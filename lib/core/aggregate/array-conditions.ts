@@ -16,7 +16,7 @@ import {
 } from "./arrays.ts";
 import { MAX_GROUPINGS } from "./limits.ts";
 import { DEFAULT_PERCENTILES, percentileName } from "./names.ts";
-import { type AggregatePlan, type Grouping } from "./query.ts";
+import { type AggregatePlan, type Grouping } from "./plan.ts";
 
 // What a filter's conditions with `[*]` mean to an aggregation. A filter selects whole events, and only a grouping tells an
 // array's elements apart. Take the sum of data.lines[*].cents, for an order with cola for 100 cents and chips for 500:

@@ -4,7 +4,7 @@ import { printedField } from "../filter/print.ts";
 import { type Condition, type DataField, type Field, type Filter, type Segment } from "../filter/tree.ts";
 import { ANY_ELEMENT } from "../search/terms.ts";
 import { quote, shorten } from "../violations.ts";
-import { type AggregatePlan, type ElementFilter, type Grouping, type KeyField } from "./query.ts";
+import { type AggregatePlan, type ElementFilter, type Grouping, type KeyField } from "./plan.ts";
 
 // The rules for paths with `[*]`. Take an order with a line of cola for 100 cents and a line of chips for 500:
 //

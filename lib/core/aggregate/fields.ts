@@ -8,7 +8,7 @@ import { type Segment } from "../filter/tree.ts";
 import { severityNameOf } from "../search/severity.ts";
 import { ANY_ELEMENT } from "../search/terms.ts";
 import { arrayOf } from "./arrays.ts";
-import { type KeyField } from "./query.ts";
+import { type KeyField } from "./plan.ts";
 
 // Payloads and numbers are read by the code that filters use, so that a group's filter selects exactly its events.
 

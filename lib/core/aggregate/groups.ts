@@ -2,7 +2,7 @@ import { groupedArrayOf } from "./arrays.ts";
 import { type Batch, GAP, GAP_COMBINATIONS, type Positions } from "./columns.ts";
 import { free, grown, type Memory } from "./memory.ts";
 import { Numbers } from "./numbers.ts";
-import { type AggregatePlan } from "./query.ts";
+import { type AggregatePlan } from "./plan.ts";
 import { countByGaps, countOwnersByGaps } from "./subtotals.ts";
 
 // A group is an index into flat arrays, because 100,000 objects would make the garbage collector pause the process. Each

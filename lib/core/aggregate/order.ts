@@ -4,7 +4,7 @@ import { SEVERITY_NAMES } from "../search/severity.ts";
 import { type Aggregation } from "./aggregation.ts";
 import { type Keys } from "./keys.ts";
 import { TIME_UNITS } from "./names.ts";
-import { type Order } from "./query.ts";
+import { type Order } from "./plan.ts";
 import { sortIndexes, type Steps } from "./steps.ts";
 
 /** Compares two groups by their indexes. */

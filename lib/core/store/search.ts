@@ -1,5 +1,5 @@
 import { type Aggregation } from "../aggregate/aggregation.ts";
-import { type AggregatePlan } from "../aggregate/query.ts";
+import { type AggregatePlan } from "../aggregate/plan.ts";
 import { occurredAt } from "../event-time.ts";
 import { type EventSummary, type StoredEvent } from "../event.ts";
 import { type TimeBounds } from "../filter/time-bounds.ts";
