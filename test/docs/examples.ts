@@ -92,6 +92,14 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
         /^data\.currency +EVENTS +SUM[^]*^EUR +\d+ +\d[^]*^\/orders +1 +12 +12 +12$[^]*^month +EVENTS +DISTINCT[^]*^subject +EVENTS.* LATEST +DATA/m,
     },
     {
+      has: "data.lines[*].sku",
+      before: `weir publish --source /till --type basket.paid --wait \\
+        --data '{"lines": [{"sku": "cola", "cents": 100}, {"sku": "chips", "cents": 500}]}'`,
+      // Other pages publish orders without lines.
+      replace: { "com.acme.order.*": "basket.*" },
+      prints: /^chips +1 +500$[^]*^cola +1 +100$/m,
+    },
+    {
       has: "november.json",
       replace: { "2026-12-03T00:00:00Z": "now", "2026-11-01": "now-1h", "2026-12-01": "now" },
       after: "cat november.json",
