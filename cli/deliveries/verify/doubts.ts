@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import { durationMs, timestampMs } from "@bufbuild/protobuf/wkt";
 
 import { RelayState } from "../../../sdk/admin.ts";
@@ -11,7 +12,6 @@ import { searchAll } from "./search.ts";
 const STORING_BEHIND_MS = 10_000;
 /** How far the clock of a handler, or of the server that received an event, may be behind the database's. */
 const CLOCK_SKEW_MS = 60_000;
-const DAY_MS = 86_400_000;
 
 /** The findings of the status which say that accepted events may be gone. */
 const LOSS_CODES = new Set([
@@ -68,9 +68,8 @@ export async function hasUnstoredBefore(client: WeirClient, timeMs: number): Pro
 
 /** Finds the time before which retention may have removed expected effects, in milliseconds since 1970. Call it after searching. */
 export async function findEffectsKeptSince(client: WeirClient, expect: string): Promise<number> {
-  // A result says what retention may have taken from its period. No event was received tomorrow, so nothing is counted.
-  const tomorrow = new Date(Date.now() + DAY_MS).toISOString();
-  const filter = `time >= "1970-01-01T00:00:00Z" AND receive_time >= "${tomorrow}" AND (${expect})`;
+  // A result says what retention may have taken from its period. No event has this cause, so nothing is counted.
+  const filter = `time >= "1970-01-01T00:00:00Z" AND ext.causationid = "${randomUUID()}" AND (${expect})`;
   const { keptSince } = await client.stats({ filter });
   return keptSince?.getTime() ?? -Infinity;
 }
