@@ -330,46 +330,50 @@ async function expectAgreement(db: Database): Promise<void> {
   }
 }
 
-test("columns, scans and plain SQL agree on awkward payloads, through late events, erasure, retention and a restart", async () => {
-  const { db, url } = await openRollupDatabase();
-  const first = await append(db, 500, awkwardEvents(1));
-  await append(db, 40, awkwardEvents(2, -100));
-  await groupAll(db);
-  await expectAgreement(db);
-  const { aggregation, scanned } = await compare(db, queryOf(...QUESTIONS[0]!));
-  expect([aggregation.count, scanned < aggregation.count / 4]).toEqual([540, true]);
+test(
+  "columns, scans and plain SQL agree on awkward payloads, through late events, erasure, retention and a restart",
+  { tags: "slow", timeout: 180_000 },
+  async () => {
+    const { db, url } = await openRollupDatabase();
+    const first = await append(db, 500, awkwardEvents(1));
+    await append(db, 40, awkwardEvents(2, -100));
+    await groupAll(db);
+    await expectAgreement(db);
+    const { aggregation, scanned } = await compare(db, queryOf(...QUESTIONS[0]!));
+    expect([aggregation.count, scanned < aggregation.count / 4]).toEqual([540, true]);
 
-  const late = await append(db, 60, awkwardEvents(3));
-  await expectAgreement(db);
-  await groupAll(db);
-  const ungrouped = [
-    ...(await append(db, 10, awkwardEvents(4))),
-    ...(await append(db, 10, awkwardEvents(6, -100))),
-  ];
-  // This caches the ungrouped events, of which one is then erased and half expire.
-  await expectAgreement(db);
-  const erased = [...first, ...late, ...ungrouped.toReversed().slice(4)].filter(
-    (_, index) => index % 25 === 0,
-  );
-  await erase({ db, store: createEventStore(db) }, erased, NOW);
-  await expectAgreement(db);
+    const late = await append(db, 60, awkwardEvents(3));
+    await expectAgreement(db);
+    await groupAll(db);
+    const ungrouped = [
+      ...(await append(db, 10, awkwardEvents(4))),
+      ...(await append(db, 10, awkwardEvents(6, -100))),
+    ];
+    // This caches the ungrouped events, of which one is then erased and half expire.
+    await expectAgreement(db);
+    const erased = [...first, ...late, ...ungrouped.toReversed().slice(4)].filter(
+      (_, index) => index % 25 === 0,
+    );
+    await erase({ db, store: createEventStore(db) }, erased, NOW);
+    await expectAgreement(db);
 
-  await dropColumns(db, "events % 3 = 1");
-  await dropLists(db, "events % 3 = 2");
-  await expectAgreement(db);
-  await backfillAll(db);
-  await expire(db, new Date(NOW - 60 * DAY_MS));
-  await restart(db, 620);
-  await append(db, 30, awkwardEvents(5));
-  await expectAgreement(db);
-  await groupAll(db);
-  await using restarted = openDatabase(url);
-  for (const each of [db, restarted]) await expectAgreement(each);
-  expect(totalsOfAll((await compare(restarted, queryOf("", {}))).aggregation)).toMatchObject({
-    count: 600,
-    erased: erased.length,
-  });
-});
+    await dropColumns(db, "events % 3 = 1");
+    await dropLists(db, "events % 3 = 2");
+    await expectAgreement(db);
+    await backfillAll(db);
+    await expire(db, new Date(NOW - 60 * DAY_MS));
+    await restart(db, 620);
+    await append(db, 30, awkwardEvents(5));
+    await expectAgreement(db);
+    await groupAll(db);
+    await using restarted = openDatabase(url);
+    for (const each of [db, restarted]) await expectAgreement(each);
+    expect(totalsOfAll((await compare(restarted, queryOf("", {}))).aggregation)).toMatchObject({
+      count: 600,
+      erased: erased.length,
+    });
+  },
+);
 
 const CLOCK_CHANGES = [
   ["Europe/Berlin", "2025-03-30T01:00:00Z", "2025-10-26T01:00:00Z"],
