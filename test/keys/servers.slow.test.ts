@@ -1,6 +1,7 @@
 /** @module-tag kafka */
 import { test, vi } from "vitest";
 
+import { freePort } from "../../dev/process/ports.ts";
 import { createProxy } from "../support/postgres/fixture.ts";
 import { createClients, httpRejectionOf, rejectionOf } from "../support/server/clients.ts";
 import { createTestDatabase } from "../support/database.ts";
@@ -35,7 +36,8 @@ test.concurrent("without PostgreSQL, known keys only publish, others can retry, 
 }) => {
   await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
-  await using weir = await startWeir({ databaseUrl: proxy.url, env: WITHOUT_JWT });
+  const WEIR_METRICS_PORT = String(await freePort());
+  await using weir = await startWeir({ databaseUrl: proxy.url, env: { ...WITHOUT_JWT, WEIR_METRICS_PORT } });
   const known = await createApiKey({ databaseUrl: database.url });
   // This call needs no database itself.
   const whoAmI = () => createClients(weir.baseUrl, known).apiKeys.getCurrentApiKey({});
@@ -49,7 +51,8 @@ test.concurrent("without PostgreSQL, known keys only publish, others can retry, 
   expect(await rejectionOf(whoAmI())).toMatchObject({ reason: "DATABASE_UNAVAILABLE" });
   expect((await postEvent(weir, known)).status).toBe(200);
   expect((await fetch(`${weir.baseUrl}/readyz`)).status).toBe(200);
-  expect(await weir.metrics()).toMatch(/^weir_api_keys_age\w* \d/m);
+  const metrics = await fetch(`http://127.0.0.1:${WEIR_METRICS_PORT}/metrics`);
+  expect(await metrics.text()).toMatch(/^weir_api_keys_age\w* \d/m);
 
   await using started = await startWeir({ databaseUrl: proxy.url, env: WITHOUT_JWT, until: "listening" });
   const ingest = async () => (await fetch(`${started.baseUrl}/readyz?service=weir.v1.IngestService`)).text();
