@@ -16,4 +16,16 @@ export interface IntendedBreak {
 }
 
 /** The only exceptions to the comparisons with the latest release. Empty the list when you add a release to releases.ts. */
-export const INTENDED_BREAKS: readonly IntendedBreak[] = [];
+export const INTENDED_BREAKS: readonly IntendedBreak[] = [
+  {
+    step: "Dead letters and outboxes make a sum",
+    // The examples share a dead letter that another page needs unresolved. With a type, it belongs to none of their sums.
+    edits: [
+      {
+        file: "test/docs/guides.suite.ts",
+        from: '"id": "invoice-42", "type": ',
+        to: '"id": "invoice-42", "type": "invoice.sent", "data": ',
+      },
+    ],
+  },
+];
