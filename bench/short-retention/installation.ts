@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
-import { listAttachedParts } from "#event-store/postgres/short/catalog.ts";
+import { listAttachedParts } from "#event-store/postgres/retention/catalog.ts";
 
 import { openBulkDatabase } from "../deliveries/platform.ts";
 import { poll } from "../pipeline/measure.ts";

@@ -40,7 +40,7 @@ import { type RecordLookup, type LogLookup, type LogOptions, createLogLookup } f
 import { notFound, notStored } from "./not-found.ts";
 import { findPublishedRecords } from "./published-entries.ts";
 import { readTarget } from "./request.ts";
-import { describeRetentionOf } from "./retention.ts";
+import { describeRetentionOf } from "../retention/where.ts";
 import { acceptanceOf, type Skipped, stationsOf } from "./stations.ts";
 import { tenantJourney } from "./tenant-journey.ts";
 import { type Outboxes, type OutboxSearch } from "../outbox/outboxes.ts";

@@ -14,7 +14,7 @@ import { describeAccepted } from "../accounting/describe-loss.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { type Facts, otherTimes, describePosition, type JourneyTarget } from "./facts.ts";
 import { type RecordLookup, type LogLookup, type Ranges } from "./log-lookup.ts";
-import { describeShortExpiry } from "./retention.ts";
+import { describeShortExpiry } from "../retention/where.ts";
 import { type RunRead } from "../search/reads.ts";
 
 /** The results of a lookup that did not find the event. */

@@ -6,7 +6,7 @@ import { type FeatureParts, rpcService } from "../feature.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
 import { createAggregateMemory } from "./aggregate-memory.ts";
 import { createExportAdmission } from "./export-admission.ts";
-import { findKeptSince } from "./kept-since.ts";
+import { findKeptSince } from "../retention/kept-since.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
 import { createStatsRoute } from "./stats-route/route.ts";

@@ -7,7 +7,7 @@ import { findLosses, hasLosses, readLogState } from "../accounting/losses.ts";
 import { type ServerContext } from "../context.ts";
 import { abortable } from "../http/deadlines.ts";
 import { createWaitingReader } from "../outbox/waiting.ts";
-import { type ReaderQuery } from "./kept-since.ts";
+import { type ReaderQuery } from "../retention/kept-since.ts";
 import { type WaitForStoring } from "./wait-for-storing.ts";
 
 // An aggregation looks for events in the order in which they travel, so that it sees one that moves on meanwhile in the next

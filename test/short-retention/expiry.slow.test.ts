@@ -5,7 +5,7 @@ import { fullKeyOf } from "#core/store/writer.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { MAX_VALUES, rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
-import { listExpiredDays, removeShortPeriod } from "#event-store/postgres/short/expire.ts";
+import { listExpiredDays, removeShortPeriod } from "#event-store/postgres/retention/expire-short.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { readExpiredTimes } from "#postgres/retention/expired-times.ts";

@@ -15,8 +15,8 @@ import {
   endPartsAt,
   listAttachedParts,
   measureShortDays,
-} from "#event-store/postgres/short/catalog.ts";
-import { createDays } from "#event-store/postgres/short/layout.ts";
+} from "#event-store/postgres/retention/catalog.ts";
+import { createDays } from "#event-store/postgres/retention/layout.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { inspectConnection, withOwnConnection } from "#postgres/db/sessions/connection.ts";
 import { transaction } from "#postgres/db/tx.ts";

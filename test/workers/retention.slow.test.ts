@@ -17,7 +17,7 @@ import {
 import { createFaultReporter } from "#postgres/consumers/fault-reporter.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
-import { safeRetentionTime } from "#event-store/postgres/partitions/retention.ts";
+import { safeRetentionTime } from "#event-store/postgres/retention/expire-long.ts";
 import { migrate } from "#event-store/setup.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";

@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { safeRetentionTime } from "#event-store/postgres/partitions/retention.ts";
+import { safeRetentionTime } from "#event-store/postgres/retention/expire-long.ts";
 
 import { silentLogger } from "../../support/logger.ts";
 import { openDatabase } from "../../support/postgres/fixture.ts";

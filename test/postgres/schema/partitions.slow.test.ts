@@ -6,7 +6,7 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Age } from "#core/store/age.ts";
 import { PARTITIONS } from "#event-store/postgres/partitions/catalog.ts";
 import { changePartitions } from "#event-store/postgres/partitions/change.ts";
-import { removePartition } from "#event-store/postgres/partitions/retention.ts";
+import { removePartition } from "#event-store/postgres/retention/expire-long.ts";
 import { endPartitionEarly } from "#event-store/postgres/partitions/end-early.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import {

@@ -15,12 +15,12 @@ import {
   endOfPartitions,
   ensurePartitions,
 } from "../partitions/partitions.ts";
-import { deleteTimelessKeys, removePartition, safeRetentionTime } from "../partitions/retention.ts";
+import { deleteTimelessKeys, removePartition, safeRetentionTime } from "../retention/expire-long.ts";
 import { measurePartitions } from "../partitions/usage.ts";
 import { createHistoryPartitions, type HistoryOptions } from "./history.ts";
 import { createIndexTerms } from "./merge-terms.ts";
 import { createRollUp, type RollUpOptions } from "./roll-up.ts";
-import { createShortRetention } from "./short-retention.ts";
+import { createShortRetention } from "../retention/short.ts";
 
 /** Options for {@link createStoreMaintenance}. `intervalMs` is that of the rollups. */
 export interface MaintenanceOptions extends RollUpOptions, Omit<HistoryOptions, "now"> {

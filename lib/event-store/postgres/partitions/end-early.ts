@@ -4,7 +4,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 
-import { endPartsAt } from "../short/catalog.ts";
+import { endPartsAt } from "../retention/catalog.ts";
 import { listPartitions, PARTITIONS, unusedName } from "./catalog.ts";
 import { changePartitions, lockEvents, waitingLonger } from "./change.ts";
 import { createPartitions } from "./partitions.ts";

@@ -9,7 +9,7 @@ import { type PersistResult } from "#postgres/persist/commit.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { findTimelessRetries } from "#event-store/postgres/write/timeless.ts";
 import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
-import { deleteTimelessKeys, removePartition } from "#event-store/postgres/partitions/retention.ts";
+import { deleteTimelessKeys, removePartition } from "#event-store/postgres/retention/expire-long.ts";
 import { getEvent } from "#event-store/postgres/lookup.ts";
 
 import { type EventSketch, sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";

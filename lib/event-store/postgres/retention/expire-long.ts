@@ -5,8 +5,8 @@ import { type Tx } from "#postgres/db/tx.ts";
 
 import { raiseFloor } from "../log/floor.ts";
 import { recordLastReceived } from "../log/receive-time.ts";
-import { changePartitions, waitingLonger } from "./change.ts";
-import { isEmpty } from "./partitions.ts";
+import { changePartitions, waitingLonger } from "../partitions/change.ts";
+import { isEmpty } from "../partitions/partitions.ts";
 
 /** A partition that was removed. An empty one is dropped even if the others are only detached. */
 export interface RemovedPartition {

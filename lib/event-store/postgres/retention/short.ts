@@ -7,11 +7,11 @@ import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { readMove } from "../../opensearch/catalog/move.ts";
-import { analyzeDivided } from "../short/analyze.ts";
-import { measureShortDays } from "../short/catalog.ts";
-import { cleanUp } from "../short/cleanup.ts";
-import { listExpiredDays, removeShortPeriod } from "../short/expire.ts";
-import { createDays, dropExpiredParts, listOutdated, replacePartition } from "../short/layout.ts";
+import { analyzeDivided } from "./analyze.ts";
+import { measureShortDays } from "./catalog.ts";
+import { cleanUp } from "./cleanup.ts";
+import { listExpiredDays, removeShortPeriod } from "./expire-short.ts";
+import { createDays, dropExpiredParts, listOutdated, replacePartition } from "./layout.ts";
 
 /** Options for {@link createShortRetention}. */
 export interface ShortRetentionOptions {
