@@ -1,6 +1,7 @@
 import { Code } from "@connectrpc/connect";
 
 import {
+  describeDropCount,
   type DropCount,
   type DropKind,
   MAX_COUNTED_DROPS,
@@ -36,10 +37,9 @@ export async function checkDropLimit(
   kind: DropKind = "unfinished",
 ): Promise<void> {
   if (limit === NO_DROP_LIMIT) return;
-  const { count, isCapped } = await countDropped();
-  if (!isCapped && count <= limit) return;
-  const dropped = `${isCapped ? "more than " : ""}${count} ${kind} ${count === 1 ? "delivery" : "deliveries"}`;
-  const summary = `${effect} ${dropped}, so nothing was changed.`;
+  const dropped = await countDropped();
+  if (!dropped.isCapped && dropped.count <= limit) return;
+  const summary = `${effect} ${describeDropCount(dropped, kind)}, so nothing was changed.`;
   const remedy = kind === "unfinished" ? "" : ", and retry the failed ones";
   throw toConnectError({
     code: Code.FailedPrecondition,

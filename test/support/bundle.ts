@@ -28,7 +28,7 @@ const BUNDLED = {
   ...SCRIPTS,
   doctor: "server/doctor/main.ts",
   restore: "server/restores/main.ts",
-  retention: "workers/retention/main.ts",
+  retention: "server/retention/main.ts",
   keys: "server/keys/local.ts",
 };
 

@@ -12,8 +12,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { readConfirmedPeriods } from "#postgres/retention/confirmed-periods.ts";
 import { adoptRule, confirmRule, readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 
-import { createPeriodConsent } from "../../workers/deliveries/consent.ts";
-import { type Consent, createConsent } from "../../workers/maintain/consent.ts";
+import { type Consent, createPeriodConsent, createRuleConsent } from "../../workers/retention/consent.ts";
 import { startCommand } from "../support/cli/command.ts";
 import { readStatus } from "../support/cli/status.ts";
 import { createDatabaseBefore, createTestDatabase, runOnce } from "../support/database.ts";
@@ -86,7 +85,9 @@ test("shorter periods for deliveries drop nothing, and are a problem until the o
   await expect.poll(problem, soon).toMatch(/WEIR_DELIVERY_EXPIRY=1s .* applies WEIR_DELIVERY_EXPIRY=30d /);
   expect(await confirm()).toMatchObject({
     code: 1,
-    stdout: expect.stringMatching(/can fail as EXPIRED: 1\.\n.* would be deleted: 1\./),
+    stdout: expect.stringMatching(
+      /can fail as EXPIRED: 1 unfinished delivery\.\n.* deleted: 1 failed or cancelled delivery\./,
+    ),
   });
   expect((await confirm("--yes", "--only", "WEIR_DELIVERY_EXPIRY=1s")).code).toBe(1);
   expect(await queue.deliveries()).toMatchObject([
@@ -106,15 +107,15 @@ test("periods for deliveries need no consent at first, while there is no deliver
   for (const days of [30, 2, 60]) {
     const own = { expiryMs: days * DAY_MS, failedMs: days * DAY_MS };
     const consent = createPeriodConsent(db, own, silentLogger);
-    expect(await consent.check()).toEqual(own);
+    expect((await consent.check(signal)).inForce).toEqual(own);
     expect(consent.unconfirmed).toBeUndefined();
     expect((await readConfirmedPeriods(db))!.periods).toEqual(own);
   }
 });
 
 describe("a worker's settings", () => {
-  async function start(db: Database, own: RetentionRule): Promise<Consent> {
-    const consent = createConsent({ db, events: createEventStore(db), log: silentLogger, own });
+  async function start(db: Database, own: RetentionRule): Promise<Consent<RetentionRule>> {
+    const consent = createRuleConsent(db, createEventStore(db), own, silentLogger);
     await consent.check(signal);
     return consent;
   }

@@ -1,3 +1,4 @@
+import { type DeliveryPeriods } from "#core/retention/delivery-periods.ts";
 import { type Keyring, ownerName } from "#destinations/keyring.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
@@ -16,7 +17,7 @@ import { reencryptSecrets, type SecretsKind } from "#postgres/subscriptions/reen
 import { type Logger } from "#runtime/log.ts";
 import { type BackOff, BULK_STEP_MS, createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
 
-import { type PeriodConsent } from "./consent.ts";
+import { type Consent } from "../retention/consent.ts";
 import { type Scheduler } from "./scheduler.ts";
 
 const MINUTE_MS = 60_000;
@@ -31,7 +32,7 @@ export function createHousekeeping(
   db: Database,
   store: EventSource,
   retention: DeliveryRetention,
-  consent: PeriodConsent,
+  consent: Consent<DeliveryPeriods>,
   keyring: Keyring,
   log: Logger,
   backOff: BackOff,
@@ -55,8 +56,8 @@ export function createHousekeeping(
   }
 
   async function retain(signal: AbortSignal): Promise<void> {
-    const inForce = { ...retention, ...(await consent.check()) };
-    retainedUpTo = await applyRetention(db, store, inForce, signal, retainedUpTo);
+    const { inForce } = await consent.check(signal);
+    retainedUpTo = await applyRetention(db, store, { ...retention, ...inForce }, signal, retainedUpTo);
   }
 
   async function reencryptAll(): Promise<void> {

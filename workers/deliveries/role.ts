@@ -2,13 +2,13 @@ import { type Listener } from "#postgres/db/listener.ts";
 import { DELIVERIES_CHANNEL, PULL_PREFIX } from "#postgres/subscriptions/wakeups.ts";
 import { type PeriodicTask } from "#runtime/periodic.ts";
 
+import { type Consent } from "../retention/consent.ts";
 import { type Role } from "../role.ts";
-import { type PeriodConsent } from "./consent.ts";
 import { type Scheduler } from "./scheduler.ts";
 
 export interface DeliverRoleOptions {
   readonly scheduler: Scheduler;
-  readonly consent: Pick<PeriodConsent, "unconfirmed">;
+  readonly consent: Pick<Consent<unknown>, "unconfirmed">;
   /** Their failures are notes, because deliveries go on without them. */
   readonly tasks: readonly PeriodicTask[];
   readonly notifications: Listener;

@@ -6,8 +6,8 @@ import { depthTask } from "../dead-letters/depth.ts";
 import { createReconcile } from "../dead-letters/reconcile.ts";
 import { createErasureTask } from "../erasures/task.ts";
 import { createLogEndWatch } from "../persist/log-end-watch.ts";
+import { createRuleConsent } from "../retention/consent.ts";
 import { type Role } from "../role.ts";
-import { createConsent } from "./consent.ts";
 import { lossesTask } from "./losses.ts";
 import { createMaintain } from "./role.ts";
 import { rowRetentionTasks } from "./row-retention.ts";
@@ -39,7 +39,7 @@ export function maintainFeature(context: WorkerContext): Role {
     events: context.store,
     telemetry,
     log,
-    consent: createConsent({ db, events: context.store, log, own: config.maintenance.retention }),
+    consent: createRuleConsent(db, context.store, config.maintenance.retention, log),
     retention: {
       readRule: context.readRetention,
       graceMs: config.maintenance.retentionGraceMs,

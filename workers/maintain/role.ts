@@ -1,4 +1,5 @@
 import { publicTextOf } from "#core/public-text.ts";
+import { type RetentionRule } from "#core/retention/rule.ts";
 import { type Task } from "#core/store/maintenance.ts";
 import { dependentObjectsOf, isLockTimeout } from "#postgres/db/errors.ts";
 import { findHold } from "#postgres/restores/hold.ts";
@@ -7,13 +8,13 @@ import { BULK_STEP_MS, type PeriodicTask, repeat } from "#runtime/periodic.ts";
 
 import { type Reconcile } from "../dead-letters/reconcile.ts";
 import { type Role } from "../role.ts";
+import { type Consent } from "../retention/consent.ts";
 import { type RetentionOptions, retentionTask } from "../retention/task.ts";
-import { type Consent } from "./consent.ts";
 
 /** Options for {@link createMaintain}. */
 export interface MaintainOptions extends RetentionOptions {
   /** Checked at the start of each round. */
-  readonly consent?: Consent;
+  readonly consent?: Consent<RetentionRule>;
   /** Reconciles part of the dead-letter index in each round. */
   readonly reconcile?: Reconcile;
   /** Tasks that delete old rows. Like the retention of events, they wait during the hold after a restore. */
@@ -47,7 +48,7 @@ export function createMaintain(options: MaintainOptions): Role {
     everyMs: 0,
     async run(_time, signal) {
       // Retention and the tasks that create partitions depend on the rule.
-      if (await consent?.check(signal)) doneAt.clear();
+      if ((await consent?.check(signal))?.hasChanged) doneAt.clear();
     },
   };
   // Reconciliation comes last, because it can block on an unavailable log.

@@ -14,3 +14,12 @@ export interface DropCount {
   readonly count: number;
   readonly isCapped: boolean;
 }
+
+/** A count in words, such as "3 unfinished deliveries". */
+export function describeDropCount(
+  { count, isCapped }: DropCount,
+  kind: DropKind | "failed or cancelled" = "unfinished",
+): string {
+  const noun = count === 1 ? "delivery" : "deliveries";
+  return `${isCapped ? "more than " : ""}${count.toLocaleString("en")} ${kind} ${noun}`;
+}

@@ -1,14 +1,13 @@
 import {
+  describeDropCount,
   type DropCount,
-  type DropKind,
   MAX_COUNTED_DROPS,
   NO_DROP_LIMIT,
 } from "#core/deliveries/drop-limit.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { plural } from "../amounts.ts";
 import { countUnfinished } from "./backlog.ts";
 
-export { type DropCount, NO_DROP_LIMIT };
+export { describeDropCount, type DropCount, NO_DROP_LIMIT };
 
 /** A count that a user was shown. A subscription's health has it as a bigint. */
 export interface ShownCount {
@@ -26,11 +25,6 @@ export function countDroppedByDeletion(subscription: Pick<Subscription, "health"
   const unfinished = countUnfinished(subscription);
   const { failed = 0n, failedCapped = false } = subscription.health ?? {};
   return { count: unfinished.count + failed, isCapped: unfinished.isCapped || failedCapped };
-}
-
-/** A count in words, such as "3 unfinished deliveries". */
-export function describeDropCount({ count, isCapped }: DropCount, kind: DropKind = "unfinished"): string {
-  return `${isCapped ? "more than " : ""}${plural(count, `${kind} delivery`, `${kind} deliveries`)}`;
 }
 
 /** What to tell a user who is about to lower a subscription's maximum age. */

@@ -1,8 +1,9 @@
 import { formatBytes } from "#core/byte-size.ts";
-import { type DropCount } from "#core/deliveries/drop-limit.ts";
+import { describeDropCount } from "#core/deliveries/drop-limit.ts";
 import { joinFilters } from "#core/filter/conjuncts.ts";
 import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
+import { countAffected } from "#core/retention/affected.ts";
 import { listShortenings, type Shortening } from "#core/retention/consent.ts";
 import { type DeliveryPeriods, formatPeriods, hasShorterPeriod } from "#core/retention/delivery-periods.ts";
 import { type RetentionRule } from "#core/retention/rule.ts";
@@ -16,10 +17,9 @@ import { countUnsuccessfulOlderThan, countWaitingLongerThan } from "#postgres/de
 import { readConfirmedPeriods, savePeriods } from "#postgres/retention/confirmed-periods.ts";
 import { confirmRule, readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
 import { hasExpiredWhole, listShortParts, type ShortPart } from "#postgres/retention/short-parts.ts";
-import { loadConfig } from "#runtime/config.ts";
 import { OperatorError } from "#runtime/service.ts";
 
-import { countAffected } from "./affected.ts";
+import { type Only, parseOnly } from "./only.ts";
 
 type Events = Pick<EventReader, "count" | "usage">;
 
@@ -54,7 +54,7 @@ export async function confirmRetention(confirmation: Confirmation): Promise<void
     return say(
       "\nThese settings need no consent. If the workers have others, run this again with the workers' settings.",
     );
-  if (only !== undefined && !changes.every((change) => change.isIn(parseSettings(only))))
+  if (only !== undefined && !changes.every((change) => change.isIn(parseOnly(only))))
     throw new OperatorError(
       `Nothing was changed, because these are not the settings that --only allows: ${only}`,
     );
@@ -67,8 +67,8 @@ export async function confirmRetention(confirmation: Confirmation): Promise<void
 
 /** Settings that need consent. */
 interface Change {
-  /** Whether these settings have the same values. */
-  isIn(settings: ReturnType<typeof parseSettings>): boolean;
+  /** Whether --only names them. */
+  isIn(only: Only): boolean;
   save(): Promise<void>;
 }
 
@@ -86,7 +86,7 @@ async function showEventChange({ db, events, own, say }: Confirmation): Promise<
     else say(await describeShortEffect(db, events, shortening, pattern));
   }
   return {
-    isIn: ({ maintenance }) => formatSettings(maintenance.retention) === settings,
+    isIn: (only) => only.namesRule(own),
     save: () => confirmRule(db, own),
   };
 }
@@ -97,24 +97,23 @@ async function showDeliveryChange({ db, ownPeriods: own, say }: Confirmation): P
   say(`\nSettings for deliveries: ${formatPeriods(own)}`);
   say(`Confirmed so far: ${formatPeriods(confirmed)}`);
   if (own.expiryMs < confirmed.expiryMs) {
-    const waiting = formatDropCount(await countWaitingLongerThan(db, own.expiryMs));
-    say(`Unfinished deliveries that have waited that long already, and can fail as EXPIRED: ${waiting}.`);
+    const waiting = describeDropCount(await countWaitingLongerThan(db, own.expiryMs));
+    say(`Waiting that long already, and can fail as EXPIRED: ${waiting}.`);
   }
   if (own.failedMs < confirmed.failedMs) {
-    const ended = formatDropCount(await countUnsuccessfulOlderThan(db, own.failedMs));
-    say(`Failed and cancelled deliveries that are that old already, and would be deleted: ${ended}.`);
+    const ended = describeDropCount(
+      await countUnsuccessfulOlderThan(db, own.failedMs),
+      "failed or cancelled",
+    );
+    say(`That old already, and would be deleted: ${ended}.`);
   }
   return {
-    isIn: ({ delivery }) => formatPeriods(delivery) === formatPeriods(own),
+    isIn: (only) => only.namesPeriods(own),
     async save() {
       if (await savePeriods(db, own, confirmed)) return;
       throw new OperatorError("The confirmed settings for deliveries have just changed. Run this again.");
     },
   };
-}
-
-function formatDropCount({ count, isCapped }: DropCount): string {
-  return `${isCapped ? "more than " : ""}${count.toLocaleString("en")}`;
 }
 
 async function describeLongEffect(events: Events, shortening: Shortening): Promise<string> {
@@ -159,12 +158,4 @@ async function describeAmount(events: Events, shortening: Shortening, among?: Fi
   const { bytesPerEvent } = await events.usage();
   const size = count === 0 ? "" : ` (about ${formatBytes(count * bytesPerEvent)})`;
   return `${count.toLocaleString("en")}${isExact ? "" : " or more"}${size}`;
-}
-
-/** @throws ConfigError if the settings are invalid. */
-function parseSettings(text: string) {
-  const env = Object.fromEntries(
-    Array.from(text.matchAll(/(\w+)=(\S*)/g), ([, name, value]) => [name!, value]),
-  );
-  return loadConfig(["maintenance", "delivery"], env);
 }

@@ -1,10 +1,10 @@
-import { joinFilters } from "#core/filter/conjuncts.ts";
-import { type Filter } from "#core/filter/tree.ts";
-import { type Shortening } from "#core/retention/consent.ts";
-import { filterOfPattern } from "#core/retention/sources.ts";
-import { type EventSearch } from "#core/store/search.ts";
-import { StoreTimeoutError } from "#core/store/store.ts";
-import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { joinFilters } from "../filter/conjuncts.ts";
+import { type Filter } from "../filter/tree.ts";
+import { type EventSearch } from "../store/search.ts";
+import { StoreTimeoutError } from "../store/store.ts";
+import { ALL_EVENTS } from "../tenants/visibility.ts";
+import { type Shortening } from "./consent.ts";
+import { filterOfPattern } from "./sources.ts";
 
 /** Limits for {@link countAffected}. */
 export interface CountOptions {
