@@ -1,6 +1,8 @@
 import { beforeEach, expect, test } from "vitest";
 
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { insertShortPart } from "#postgres/retention/short-parts.ts";
 import { recordSize } from "#postgres/retention/sizes.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { detailOf } from "#runtime/finding.ts";
@@ -61,7 +63,7 @@ test("says when how much space will return, and that detaching returns none", as
     });
   await record(true);
   expect(await details()).toEqual([
-    "note: Retention will free 1.0 GiB on 2200-02-02, and its largest amount of 5.0 GiB on 2200-03-02.",
+    "note: Retention will delete 1.0 GiB on 2200-02-02 UTC: the events dated before 2200-02-01 UTC. Its largest amount is 5.0 GiB, on 2200-03-02 UTC.",
   ]);
   expect(await doctor()).toMatchObject([{ status: "ok" }]);
   await record(false);
@@ -82,4 +84,30 @@ test("without a capacity or a retention, the doctor says that events are kept fo
     { title: "The database is filling up" },
   ]);
   expect(() => doctor({ WEIR_DATABASE_CAPACITY: "10" })).toThrow("such as 10GB");
+});
+
+test("says which events the short retention deletes and when, and that earlier ones stay", async () => {
+  const day = (date: number): number => Date.UTC(2200, 0, date);
+  await transaction(suite.db, async (tx) => {
+    await insertShortPart(tx, "/api", { from: day(11), before: day(32) });
+    await insertShortPart(tx, "/devices/*", { from: day(20), before: day(32) });
+  });
+  const shortPeriods = [11, 12].map((date) => ({ from: day(date), before: day(date + 1), bytes: GIB }));
+  const retention = {
+    drop: false,
+    short: { days: 7, sources: ["/api", "/devices/*"] },
+    periods: [],
+    shortPeriods,
+  };
+  await recordSize(suite.db, 1n, { capacity: undefined, retention });
+  const [note] = await checkCapacity(suite.db, undefined);
+  expect(note!.title).not.toMatch(/old/i);
+  expect(note!.message.split(/(?<=\.) /)).toEqual([
+    "The short retention will delete 1.0 GiB on 2200-01-19 UTC: the events of /api dated 2200-01-11 UTC.",
+    "With the later days, it will free 2.0 GiB.",
+    "The short retention applies to the events of /api dated 2200-01-11 UTC or later, and deletes the first of them on 2200-01-19 UTC.",
+    "Earlier events stay forever.",
+    "The short retention applies to the events of /devices/* dated 2200-01-20 UTC or later, and deletes the first of them on 2200-01-28 UTC.",
+    "Earlier events stay forever.",
+  ]);
 });

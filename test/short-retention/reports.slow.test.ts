@@ -173,7 +173,7 @@ test("weir status names the rule, and counts the space that each retention will 
     "Weir deletes the events of /devices/* after 7 days, and deletes other events after 13 months.",
   );
   expect(rows["retention"]).toMatch(
-    /The short retention will free [1-9][\d.]* KiB on \d{4}-\d\d-\d\d\. Retention will free/,
+    /The short retention will delete [1-9][\d.]* KiB on \S+ UTC: the events of \/devices\/\* dated \S+ UTC\. Retention will delete/,
   );
 });
 

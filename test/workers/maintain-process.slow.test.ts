@@ -41,7 +41,9 @@ test("a worker process applies WEIR_RETENTION, reports its capacity, and restore
   expect(await worker.metric("weir_database_size")).toBeGreaterThan(2_000_000);
   expect((await checkCapacity(fixture.db, undefined)).map(detailOf)).toEqual([
     expect.stringMatching(/ of 1\.9 MiB .* shorten WEIR_RETENTION/),
-    expect.stringMatching(/^Retention will free [1-9][\d.]+ KiB on \d{4}-\d\d-01\.$/),
+    expect.stringMatching(
+      /^Retention will delete [1-9][\d.]+ KiB on \d{4}-\d\d-01 UTC: the events dated before \S+ UTC\.$/,
+    ),
   ]);
 });
 

@@ -34,3 +34,8 @@ export function formatSettings({ age, drop, short }: RetentionRule): string {
     );
   return settings.join(" ");
 }
+
+/** The day of a time, such as "2030-01-31 UTC". Retention counts in UTC days, which may not be the reader's. */
+export function formatUtcDay(time: number): string {
+  return `${new Date(time).toISOString().slice(0, "YYYY-MM-DD".length)} UTC`;
+}
