@@ -42,6 +42,7 @@ const config: OxlintConfig = defineConfig({
     {
       files: [
         "lib/runtime/config.ts",
+        "lib/runtime/local-weir.ts",
         "cli/command/connection.ts",
         "cli/platform/exec.ts",
         "cli/subscriptions/option-values.ts",

@@ -9,6 +9,7 @@ import { encodeRecord } from "#event-log/record.ts";
 import { describeLogMismatch } from "#event-store/log-choice.ts";
 import { type DeadLetterEvents, runStoreCommand } from "#event-store/move-command.ts";
 import { loadConfig } from "#runtime/config.ts";
+import { adoptLocalWeir } from "#runtime/local-weir.ts";
 import { silentLogger } from "#runtime/log.ts";
 import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
@@ -50,6 +51,7 @@ function toRecord(stored: StoredEvent): ReceivedRecord {
 }
 
 try {
+  adoptLocalWeir();
   await runStoreCommand(process.argv.slice(2), deadLetter);
 } catch (error) {
   process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);

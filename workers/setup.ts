@@ -6,6 +6,7 @@ import {
   loadConfig,
   missingProtections,
 } from "#runtime/config.ts";
+import { adoptLocalWeir } from "#runtime/local-weir.ts";
 import { createLogger } from "#runtime/log.ts";
 import { SETTINGS } from "#runtime/settings.ts";
 
@@ -33,6 +34,7 @@ async function setup(): Promise<readonly string[]> {
 }
 
 // `weir migrate`
+adoptLocalWeir();
 adoptHostVariables();
 const errors = await setup();
 for (const error of errors) process.stderr.write(`${error}\n`);

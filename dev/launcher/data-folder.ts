@@ -13,6 +13,7 @@ import {
 import { join, resolve } from "node:path";
 
 import { IS_CLONE } from "#runtime/installation.ts";
+import { localDataFolder } from "#runtime/local-weir.ts";
 
 const SECRET_BYTES = 32;
 
@@ -24,8 +25,7 @@ export const workingFolder: string = IS_CLONE ? root : process.cwd();
 
 /** The path of the data folder, which may not exist. */
 export function dataFolderPath(): string {
-  const wanted = process.env["WEIR_DEV_DATA_DIR"];
-  return resolve(workingFolder, wanted !== undefined && wanted !== "" ? wanted : ".weir");
+  return localDataFolder(workingFolder);
 }
 
 /**

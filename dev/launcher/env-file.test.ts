@@ -4,6 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 
+import { readLocalSettings } from "#runtime/local-weir.ts";
+
 import { readEnvironment } from "./environment.ts";
 import { writeEnvFile } from "./env-file.ts";
 
@@ -38,6 +40,7 @@ it("can be sourced by a shell, has only service and token settings, and is priva
       .map((line) => [line.slice(0, line.indexOf("=")), line.slice(line.indexOf("=") + 1)]),
   );
   expect(read).toEqual({ ...env, WEIR_DEV_STARTED: "localhost:9092" });
+  expect(readLocalSettings(file)).toEqual(read);
   expect(statSync(file).mode & 0o777).toBe(0o600);
   // A later start in that shell must not mistake the launcher's services for external ones.
   const externalOf = (more: NodeJS.ProcessEnv): readonly string[] =>

@@ -1,5 +1,6 @@
 import { adoptHostVariables, clientToken } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
+import { adoptLocalWeir } from "#runtime/local-weir.ts";
 
 import { diagnose } from "./diagnose.ts";
 import { formatJson, formatText, isHealthy } from "./report.ts";
@@ -13,6 +14,7 @@ if (args.some((argument) => argument !== "--json")) {
   process.exit(2);
 }
 
+adoptLocalWeir();
 adoptHostVariables();
 const findings = await diagnose(clientToken());
 const report = args.length > 0 ? formatJson(findings) : formatText(findings);

@@ -1,4 +1,3 @@
-import { existsSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 
 import {
@@ -38,16 +37,8 @@ export function checkSettings(): Finding[] {
       message: `${name} ${problem}`,
       remedy: `Set ${name} as docs/reference/settings.md describes. Checks that need it were skipped.`,
     }));
-    return [...invalid, ...suggestLocalSettings(error), ...unknown];
+    return [...invalid, ...unknown];
   }
-}
-
-function suggestLocalSettings({ problems }: ConfigError): Finding[] {
-  if (!problems.some(({ name }) => name === "WEIR_DATABASE_URL") || !existsSync(".weir/env")) return [];
-  const message = "This folder has the settings of a local Weir in .weir/env.";
-  return [
-    { check, status: "note", message, remedy: "To check them, first run `set -a; . .weir/env; set +a`." },
-  ];
 }
 
 /** Checks that the server can use its TLS certificate and key, if it has any. */

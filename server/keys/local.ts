@@ -10,6 +10,7 @@ import { checkChosenDatabase, ForeignDatabaseError } from "#postgres/schema/chos
 import { compareSchema, listMigrations } from "#postgres/schema/migrate.ts";
 import { adoptHostVariables, chosenDatabaseVariable, ConfigError, loadConfig } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
+import { adoptLocalWeir } from "#runtime/local-weir.ts";
 import { hideCredentials, silentLogger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
 
@@ -79,6 +80,7 @@ function messageOf(error: unknown): string {
   return hideCredentials(error instanceof Error ? error.message : String(error));
 }
 
+adoptLocalWeir();
 adoptHostVariables();
 const result = await run(deserialize(await buffer(process.stdin)) as LocalCall).then(
   (response) => ({ response }),

@@ -5,6 +5,7 @@ import { createDatabase } from "#postgres/db/pool.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 import { findHold } from "#postgres/restores/hold.ts";
 import { loadConfig } from "#runtime/config.ts";
+import { adoptLocalWeir } from "#runtime/local-weir.ts";
 import { createLogger } from "#runtime/log.ts";
 
 import { readErasedList } from "./erased-list.ts";
@@ -27,6 +28,7 @@ async function run(): Promise<string> {
       "nothing-lost": { type: "boolean" },
     },
   });
+  adoptLocalWeir();
   const config = loadConfig(["process", "database", "opensearch", "outbox", "maintenance"]);
   const { logLevel: level, logFormat: format } = config.process;
   const erased = values.erased === undefined ? undefined : await readErasedList(values.erased);

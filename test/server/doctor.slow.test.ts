@@ -129,14 +129,15 @@ test("points out a trailing slash on the issuer, and does not suggest waiting", 
   expect(findings).not.toMatch(/For now|Retry later/);
 });
 
-test("points out a local Weir's settings file, and a token that starts with Bearer", async () => {
+test("checks the local Weir of its folder, and points out a token that starts with Bearer", async () => {
   const cwd = mkdtempSync(join(tmpdir(), "weir-doctor-"));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
   mkdirSync(join(cwd, ".weir"));
-  writeFileSync(join(cwd, ".weir/env"), "");
+  writeFileSync(join(cwd, ".weir/env"), String.raw`WEIR_DATABASE_URL='it'\''s no URL'`);
   const env = { ...issuer.env, WEIR_TOKEN: `Bearer ${await issuer.token({})}` };
-  const { stdout } = await startCommand(["doctor"], { cwd, env }).ended;
-  expect(stdout).toContain("set -a; . .weir/env; set +a");
+  const { stdout, stderr } = await startCommand(["doctor"], { cwd, env }).ended;
+  expect(stderr).toContain("Using the local Weir");
+  expect(stdout).toMatch(/WEIR_DATABASE_URL must /);
   expect(stdout).toContain('Remove "Bearer" from WEIR_TOKEN');
 });
 

@@ -1,6 +1,7 @@
 import { createDatabase } from "#postgres/db/pool.ts";
 import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { loadConfig } from "#runtime/config.ts";
+import { adoptLocalWeir } from "#runtime/local-weir.ts";
 import { createLogger } from "#runtime/log.ts";
 
 import { listDefaultPartitionMonths, ensureMonthlyPartition } from "../partitions/partitions.ts";
@@ -18,6 +19,7 @@ const MONTH = /^(?!0000)[0-9]{4}-(0[1-9]|1[0-2])$/;
 async function partition(months: readonly string[]): Promise<void> {
   const bad = months.filter((month) => !MONTH.test(month));
   if (bad.length > 0) throw new Error(`Invalid month: ${bad.join(", ")}. Use the format YYYY-MM.`);
+  adoptLocalWeir();
   const config = loadConfig(["process", "database", "maintenance"]);
   const { logLevel: level, logFormat: format } = config.process;
   await using db = createDatabase({
