@@ -1,3 +1,4 @@
+import { type Unconfirmed } from "#core/retention/consent.ts";
 import { type Dependency } from "#runtime/dependency.ts";
 import { type Service } from "#runtime/service.ts";
 
@@ -12,8 +13,8 @@ export interface Role extends Service {
   readonly faults?: readonly string[];
   /** The names of its background tasks that wait for another session's lock, and have time to. `weir status` notes them. */
   readonly postponed?: readonly string[];
-  /** The retention settings that wait for an operator's consent, in sentences. `weir status` reports them. */
-  readonly unconfirmedRetention?: string | undefined;
+  /** The retention settings that wait for an operator's consent. `weir status` reports them. */
+  readonly unconfirmedRetention?: Unconfirmed | undefined;
   /** True if the role needs an operator to recover and no part of it is still starting. */
   readonly failed: boolean;
 }

@@ -189,17 +189,17 @@ function defineServe(serve: WeirCommand): void {
 
 function defineRetention(retention: WeirCommand): void {
   const exitCodes = {
-    0: "confirmed, or no consent is needed",
+    0: "confirmed, or neither these settings nor a running worker's need consent",
     1: "not confirmed, invalid settings, or a failure",
   };
   retention.description(`Consent to a change of the retention settings. ${SETTINGS}`).exitCodes(exitCodes);
   const confirm = retention.command("confirm");
   confirm
     .description(
-      "Show what the retention settings would remove, and let the workers apply them. Run it with the workers' settings, before " +
-        "or after you restart the workers. It needs the database, but no server. See docs/operating/retention.md.",
+      "Show what the retention settings would remove, and let the workers apply them. It takes the settings from its environment if " +
+        "those need consent, and otherwise from the running workers that wait for it. It needs the database, but no server. See docs/operating/retention.md.",
     )
-    .option("--yes", "confirm without asking")
+    .option("--yes", "confirm without asking. A worker's settings also need --only")
     .option(
       "--only <settings>",
       'for a script: refuse to confirm any other settings than these, such as "WEIR_RETENTION=30d WEIR_RETENTION_DROP=true"',

@@ -1,4 +1,1 @@
-/** Quotes a text as one word of a POSIX shell. */
-export function shellQuote(text: string): string {
-  return `'${text.replaceAll("'", String.raw`'\''`)}'`;
-}
+export { shellQuote } from "#core/shell.ts";

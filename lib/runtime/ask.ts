@@ -8,15 +8,16 @@ const ANSWER_WAIT_MS = 30_000;
 /**
  * Asks the operator of a command that has the option --yes.
  *
+ * @param options what to add to the command in order to go ahead without a terminal.
  * @throws OperatorError unless there is a terminal, and the answer is yes.
  */
-export async function requireYes(question: string): Promise<void> {
+export async function requireYes(question: string, options = "--yes"): Promise<void> {
   const canAsk = process.stdin.isTTY && process.stderr.isTTY;
   if (canAsk) process.stderr.write(`${question} Type yes or no: `);
   const answer = canAsk ? await readAnswer() : undefined;
   if (answer === undefined)
     throw new OperatorError(
-      `${canAsk ? "\nThere was no answer. " : ""}Nothing was changed. To go ahead, add --yes.`,
+      `${canAsk ? "\nThere was no answer. " : ""}Nothing was changed. To go ahead, add ${options}.`,
     );
   if (!/^y(es)?$/i.test(answer.trim())) throw new OperatorError("Nothing was changed.");
 }

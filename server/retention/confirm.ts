@@ -4,8 +4,8 @@ import { joinFilters } from "#core/filter/conjuncts.ts";
 import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { countAffected } from "#core/retention/affected.ts";
-import { listShortenings, type Shortening } from "#core/retention/consent.ts";
-import { type DeliveryPeriods, formatPeriods, hasShorterPeriod } from "#core/retention/delivery-periods.ts";
+import { listShortenings, type RetentionSettings, type Shortening } from "#core/retention/consent.ts";
+import { type DeliveryPeriods, formatPeriods } from "#core/retention/delivery-periods.ts";
 import { type RetentionRule } from "#core/retention/rule.ts";
 import { covers, filterOfPattern } from "#core/retention/sources.ts";
 import { describeAge, describeRule, formatSettings } from "#core/retention/wording.ts";
@@ -14,12 +14,21 @@ import { periodOfSize } from "#core/store/periods.ts";
 import { type EventReader } from "#core/store/store.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { countUnsuccessfulOlderThan, countWaitingLongerThan } from "#postgres/deliveries/drop-counts.ts";
-import { readConfirmedPeriods, savePeriods } from "#postgres/retention/confirmed-periods.ts";
-import { confirmRule, readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
+import { savePeriods } from "#postgres/retention/confirmed-periods.ts";
+import { confirmRule } from "#postgres/retention/confirmed-rule.ts";
 import { hasExpiredWhole, listShortParts, type ShortPart } from "#postgres/retention/short-parts.ts";
+import { weirCommand } from "#runtime/installation.ts";
 import { OperatorError } from "#runtime/service.ts";
 
-import { type Only, parseOnly } from "./only.ts";
+import { isNamed, type Only, parseOnly } from "./only.ts";
+import {
+  chooseWaiting,
+  listCommands,
+  listWaiting,
+  onlyOption,
+  partNeedingConsent,
+  readConfirmed,
+} from "./waiting.ts";
 
 type Events = Pick<EventReader, "count" | "usage">;
 
@@ -27,93 +36,140 @@ type Events = Pick<EventReader, "count" | "usage">;
 export interface Confirmation {
   readonly db: Database;
   readonly events: Events;
-  /** The settings to confirm. */
+  /** The rule in the command's environment. */
   readonly own: RetentionRule;
-  /** The settings for deliveries to confirm. */
+  /** The periods for deliveries in the command's environment. */
   readonly ownPeriods: DeliveryPeriods;
+  /** The environment sets no period, so the operator has probably pasted a worker's advice. */
+  readonly hasOnlyDefaults?: boolean;
   /** If given, the only settings that may be confirmed, as words of the form NAME=VALUE. */
   readonly only?: string | undefined;
+  /** Confirms without asking. */
+  readonly yes?: boolean | undefined;
   readonly say: (text: string) => void;
-  /** Rejects unless the operator agrees. */
-  readonly ask: (question: string) => Promise<void>;
+  /** Rejects unless the operator agrees. `options` would confirm without asking. */
+  readonly ask: (question: string, options?: string) => Promise<void>;
 }
 
 const MAX_COUNTED = 10_000_000;
+const QUESTION = "Confirm these settings?";
 
 /**
- * Shows what the settings would remove beyond the confirmed rule, and makes them the confirmed rule if the operator agrees.
+ * Shows what some settings would remove beyond the confirmed ones, and confirms them if the operator agrees. They are the
+ * command's own settings if those need consent, and otherwise those for which running workers wait.
  *
- * @throws OperatorError if they need consent and were not confirmed.
+ * @throws OperatorError if any of them need consent, and nothing was confirmed.
  */
 export async function confirmRetention(confirmation: Confirmation): Promise<void> {
-  const { say, only, ask } = confirmation;
-  const changes = [await showEventChange(confirmation), await showDeliveryChange(confirmation)].filter(
-    (change) => change !== undefined,
-  );
-  if (changes.length === 0)
-    return say(
-      "\nThese settings need no consent. If the workers have others, run this again with the workers' settings.",
-    );
-  if (only !== undefined && !changes.every((change) => change.isIn(parseOnly(only))))
-    throw new OperatorError(
-      `Nothing was changed, because these are not the settings that --only allows: ${only}`,
-    );
-  await ask("Confirm these settings?");
-  for (const change of changes) await change.save();
+  const { db, own: rule, ownPeriods: periods, hasOnlyDefaults = false, say } = confirmation;
+  const only = confirmation.only === undefined ? undefined : parseOnly(confirmation.only);
+  const confirmed = await readConfirmed(db);
+  const own = partNeedingConsent({ rule, periods }, confirmed);
+  const waiting = await listWaiting(db, confirmed);
+  if (waiting.length > 0 && (own === undefined || hasOnlyDefaults))
+    await confirmWaiting(confirmation, chooseWaiting(waiting, only), confirmed);
+  else if (own !== undefined) await confirmOwn(confirmation, own, confirmed, only);
+  else {
+    showRule(confirmation, rule);
+    return say("\nThese settings need no consent, and no running worker waits for any.");
+  }
   say(
     "\nConfirmed. Workers that have these settings apply them within a minute. Restart any others with them within a day.",
   );
+  const others = (await listWaiting(db, await readConfirmed(db))).flatMap(({ settings }) => settings ?? []);
+  if (others.length > 0)
+    say(`Running workers have other settings, which still need consent:\n${listCommands(others)}`);
 }
 
-/** Settings that need consent. */
-interface Change {
-  /** Whether --only names them. */
-  isIn(only: Only): boolean;
-  save(): Promise<void>;
+async function confirmOwn(
+  confirmation: Confirmation,
+  settings: RetentionSettings,
+  confirmed: RetentionSettings,
+  only: Only | undefined,
+): Promise<void> {
+  await showEffects(confirmation, settings, confirmed);
+  if (only !== undefined && !isNamed(settings, only))
+    throw new OperatorError(
+      `Nothing was changed, because these are not the settings that --only allows: ${confirmation.only}`,
+    );
+  if (!confirmation.yes) await confirmation.ask(QUESTION);
+  await save(confirmation.db, settings, confirmed);
 }
 
-async function showEventChange({ db, events, own, say }: Confirmation): Promise<Change | undefined> {
-  const settings = formatSettings(own);
-  const confirmed = (await readConfirmedRule(db))?.rule ?? own;
-  say(`Settings: ${settings || "no retention"}`);
-  say(`With these settings, Weir ${describeRule(own)}.`);
-  const shortenings = listShortenings(confirmed, own, new Date());
-  if (shortenings.length === 0) return undefined;
+async function confirmWaiting(
+  confirmation: Confirmation,
+  settings: RetentionSettings,
+  confirmed: RetentionSettings,
+): Promise<void> {
+  const { db, only, yes, say, ask } = confirmation;
+  say("A worker waits for your consent to its settings.\n");
+  await showEffects(confirmation, settings, confirmed);
+  const options = `--yes ${onlyOption(settings)}`;
+  if (!yes) await ask(QUESTION, only === undefined ? options : undefined);
+  // The worker's settings may be the very mistake that consent is meant to catch, so a script must name them.
+  else if (only === undefined)
+    throw new OperatorError(
+      "Nothing was changed, because --yes alone confirms only the command's own settings. " +
+        `If the worker's settings are right, run: ${weirCommand(`retention confirm ${options}`)}`,
+    );
+  await save(db, settings, confirmed);
+}
+
+async function save(
+  db: Database,
+  { rule, periods }: RetentionSettings,
+  confirmed: RetentionSettings,
+): Promise<void> {
+  if (rule !== undefined) await confirmRule(db, rule);
+  if (periods !== undefined && !(await savePeriods(db, periods, confirmed.periods)))
+    throw new OperatorError("The confirmed settings for deliveries have just changed. Run this again.");
+}
+
+async function showEffects(
+  confirmation: Confirmation,
+  { rule, periods }: RetentionSettings,
+  confirmed: RetentionSettings,
+): Promise<void> {
+  if (rule && confirmed.rule) await showRuleEffects(confirmation, rule, confirmed.rule);
+  if (rule && periods) confirmation.say("");
+  if (periods && confirmed.periods) await showPeriodEffects(confirmation, periods, confirmed.periods);
+}
+
+function showRule({ say }: Confirmation, rule: RetentionRule): void {
+  say(`Settings: ${formatSettings(rule) || "no retention"}`);
+  say(`With these settings, Weir ${describeRule(rule)}.`);
+}
+
+async function showRuleEffects(
+  confirmation: Confirmation,
+  rule: RetentionRule,
+  confirmed: RetentionRule,
+): Promise<void> {
+  const { db, events, say } = confirmation;
+  showRule(confirmation, rule);
   say(`With the confirmed settings, it ${describeRule(confirmed)}.\n`);
-  for (const shortening of shortenings) {
+  for (const shortening of listShortenings(confirmed, rule, new Date())) {
     const { pattern } = shortening;
     if (pattern === undefined) say(await describeLongEffect(events, shortening));
     else say(await describeShortEffect(db, events, shortening, pattern));
   }
-  return {
-    isIn: (only) => only.namesRule(own),
-    save: () => confirmRule(db, own),
-  };
 }
 
-async function showDeliveryChange({ db, ownPeriods: own, say }: Confirmation): Promise<Change | undefined> {
-  const confirmed = (await readConfirmedPeriods(db))?.periods ?? own;
-  if (!hasShorterPeriod(own, confirmed)) return undefined;
-  say(`\nSettings for deliveries: ${formatPeriods(own)}`);
+async function showPeriodEffects(
+  { db, say }: Confirmation,
+  periods: DeliveryPeriods,
+  confirmed: DeliveryPeriods,
+): Promise<void> {
+  say(`Settings for deliveries: ${formatPeriods(periods)}`);
   say(`Confirmed so far: ${formatPeriods(confirmed)}`);
-  if (own.expiryMs < confirmed.expiryMs) {
-    const waiting = describeDropCount(await countWaitingLongerThan(db, own.expiryMs));
-    say(`Waiting that long already, and can fail as EXPIRED: ${waiting}.`);
+  if (periods.expiryMs < confirmed.expiryMs) {
+    const waiting = await countWaitingLongerThan(db, periods.expiryMs);
+    say(`Waiting that long already, and can fail as EXPIRED: ${describeDropCount(waiting)}.`);
   }
-  if (own.failedMs < confirmed.failedMs) {
-    const ended = describeDropCount(
-      await countUnsuccessfulOlderThan(db, own.failedMs),
-      "failed or cancelled",
-    );
-    say(`That old already, and would be deleted: ${ended}.`);
+  if (periods.failedMs < confirmed.failedMs) {
+    const ended = await countUnsuccessfulOlderThan(db, periods.failedMs);
+    say(`That old already, and would be deleted: ${describeDropCount(ended, "failed or cancelled")}.`);
   }
-  return {
-    isIn: (only) => only.namesPeriods(own),
-    async save() {
-      if (await savePeriods(db, own, confirmed)) return;
-      throw new OperatorError("The confirmed settings for deliveries have just changed. Run this again.");
-    },
-  };
 }
 
 async function describeLongEffect(events: Events, shortening: Shortening): Promise<string> {

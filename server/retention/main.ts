@@ -6,16 +6,26 @@ import { createDatabase } from "#postgres/db/pool.ts";
 import { checkChosenDatabase } from "#postgres/schema/chosen-database.ts";
 import { compareSchema, listMigrations } from "#postgres/schema/migrate.ts";
 import { requireYes } from "#runtime/ask.ts";
-import { adoptHostVariables, loadConfig, unknownVariables } from "#runtime/config.ts";
+import { adoptHostVariables, loadConfig, settingText, unknownVariables } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
+import { adoptLocalWeir } from "#runtime/local-weir.ts";
 import { silentLogger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
+import { SETTINGS } from "#runtime/settings.ts";
 
 import { confirmRetention } from "./confirm.ts";
 
 // `weir retention confirm`. cli/platform/commands.ts has checked the arguments.
 
 const STATEMENT_TIMEOUT_MS = 30_000;
+
+/** Each kind of settings that can need consent has one of these. */
+const PERIODS = [
+  SETTINGS.maintenance.settings.retention,
+  SETTINGS.maintenance.settings.retentionShort,
+  SETTINGS.delivery.settings.expiryMs,
+  SETTINGS.delivery.settings.failedMs,
+];
 
 async function run(): Promise<void> {
   const { values } = parseArgs({ options: { yes: { type: "boolean" }, only: { type: "string" } } });
@@ -41,13 +51,16 @@ async function run(): Promise<void> {
     events: provider.storeOn(db),
     own: config.maintenance.retention,
     ownPeriods: config.delivery,
+    hasOnlyDefaults: PERIODS.every((setting) => settingText(setting) === undefined),
     only: values.only,
+    yes: values.yes,
     say: (text) => void process.stdout.write(`${text}\n`),
-    ask: values.yes === true ? () => Promise.resolve() : requireYes,
+    ask: requireYes,
   });
 }
 
 try {
+  adoptLocalWeir();
   adoptHostVariables();
   await run();
 } catch (error) {

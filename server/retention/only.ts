@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 
+import { type RetentionSettings } from "#core/retention/consent.ts";
 import { type DeliveryPeriods } from "#core/retention/delivery-periods.ts";
 import { type RetentionRule } from "#core/retention/rule.ts";
 import { OperatorError } from "#runtime/service.ts";
@@ -42,6 +43,13 @@ export function parseOnly(text: string): Only {
       isDeepStrictEqual(rule.short?.sources, shortSources),
     namesPeriods: (periods) => periods.expiryMs === expiryMs && periods.failedMs === failedMs,
   };
+}
+
+/** Whether --only names all of these settings. */
+export function isNamed({ rule, periods }: RetentionSettings, only: Only): boolean {
+  return (
+    (rule === undefined || only.namesRule(rule)) && (periods === undefined || only.namesPeriods(periods))
+  );
 }
 
 function splitWords(text: string): Map<string, string> {

@@ -97,7 +97,7 @@ function describeUnconfirmed(reported: readonly Fault[]): StatusFinding[] {
       remedy: "If that is a mistake, correct the settings and restart the worker.",
       actions: [
         {
-          purpose: "To see what would be removed and confirm it, with the worker's settings",
+          purpose: "To see what would be removed and confirm it",
           command: weirCommand("retention confirm"),
         },
       ],

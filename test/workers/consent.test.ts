@@ -1,5 +1,7 @@
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { describe, expect, test } from "vitest";
+import { join } from "node:path";
+import { describe, expect, onTestFinished, test } from "vitest";
 
 import { KEEP_FOREVER, type RetentionRule } from "#core/retention/rule.ts";
 import { listPartitions } from "#event-store/postgres/partitions/catalog.ts";
@@ -12,6 +14,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { readConfirmedPeriods } from "#postgres/retention/confirmed-periods.ts";
 import { adoptRule, confirmRule, readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 
+import { writeEnvFile } from "../../dev/launcher/env-file.ts";
 import { type Consent, createPeriodConsent, createRuleConsent } from "../../workers/retention/consent.ts";
 import { startCommand } from "../support/cli/command.ts";
 import { readStatus } from "../support/cli/status.ts";
@@ -64,6 +67,38 @@ test("13d in place of 13mo deletes nothing, and is a problem until the operator 
   await expect.poll(stored, soon).toBe(1);
   await expect.poll(problem, soon).toBeUndefined();
   expect(await confirm()).toMatchObject({ code: 0, stdout: expect.stringContaining("need no consent") });
+}, 120_000);
+
+test("in the folder of a local Weir, the advised command confirms what its worker waits for", async () => {
+  await using fixture = await startDeliveryFixture({ serve: true });
+  const { weir } = fixture;
+  const queue = await fixture.pull();
+  await queue.publish("stored");
+  const cwd = mkdtempSync(join(tmpdir(), "weir-local-"));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  mkdirSync(join(cwd, ".weir"));
+  writeEnvFile(join(cwd, ".weir/env"), { WEIR_DATABASE_URL: weir.databaseUrl }, []);
+  const problem = async () => (await readStatus(weir)).problems["retention"];
+  await expect
+    .poll(() => queryOnce(weir.databaseUrl, "select from admin.confirmed_retention"), soon)
+    .toHaveLength(1);
+  await weir.restartServer({ WEIR_RETENTION_SHORT: "7d", WEIR_RETENTION_SHORT_SOURCES: queue.source });
+  await expect.poll(problem, soon).toMatch(/ retention confirm$/);
+
+  const pasted = startCommand(["retention", "confirm"], { cwd, env: {}, isOnTerminal: true });
+  await expect.poll(() => pasted.written, soon).toContain("Type yes or no");
+  pasted.type("yes\n");
+  expect(await pasted.ended).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/local Weir[^]*A worker waits[^]*WEIR_RETENTION_SHORT=7d[^]*Confirmed\./),
+  });
+  await expect.poll(problem, soon).toBeUndefined();
+
+  for (const args of [["keys", "list", "--local"], ["partition"]])
+    expect(await startCommand(args, { cwd, env: {} }).ended).toMatchObject({ code: 0 });
+  // A variable that was meant to name another database must not select this one.
+  const empty = await startCommand(["partition"], { cwd, env: { WEIR_DATABASE_URL: "" } }).ended;
+  expect(empty.stderr).toContain("WEIR_DATABASE_URL is not set");
 }, 120_000);
 
 test("shorter periods for deliveries drop nothing, and are a problem until the operator confirms them", async () => {
@@ -128,7 +163,7 @@ describe("a worker's settings", () => {
     await start(db, KEEP_FOREVER);
     expect((await start(db, MONTHS)).unconfirmed).toBeUndefined();
     await storeEvent(db);
-    expect((await start(db, DAYS)).unconfirmed).toContain("WEIR_RETENTION=13d");
+    expect((await start(db, DAYS)).unconfirmed?.message).toContain("WEIR_RETENTION=13d");
     expect(await readRuleInForce(db, DAYS)).toEqual(MONTHS);
   });
 
@@ -142,7 +177,9 @@ describe("a worker's settings", () => {
       short: { days: 7, sources: [pattern] },
     });
     expect((await start(db, withShort("/devices/*"))).unconfirmed).toBeUndefined();
-    expect((await start(db, withShort("/*"))).unconfirmed).toContain("WEIR_RETENTION_SHORT_SOURCES=/*");
+    expect((await start(db, withShort("/*"))).unconfirmed?.message).toContain(
+      "WEIR_RETENTION_SHORT_SOURCES=/*",
+    );
     expect(await readRuleInForce(db, withShort("/*"))).toEqual(withShort("/devices/*"));
   });
 

@@ -1,5 +1,5 @@
 import { countAffected } from "#core/retention/affected.ts";
-import { allowedByBoth, listShortenings } from "#core/retention/consent.ts";
+import { allowedByBoth, listShortenings, type Unconfirmed } from "#core/retention/consent.ts";
 import {
   type DeliveryPeriods,
   formatPeriods,
@@ -34,7 +34,7 @@ export interface Consent<Settings> {
    */
   check(signal: AbortSignal): Promise<{ readonly inForce: Settings; readonly hasChanged: boolean }>;
   /** What waits for an operator's consent, as of the last check. Undefined if nothing does. */
-  readonly unconfirmed: string | undefined;
+  readonly unconfirmed: Unconfirmed | undefined;
 }
 
 /** What consent needs to know about one kind of settings. */
@@ -53,8 +53,8 @@ interface Subject<Settings> {
   isShorterThan(confirmed: Settings): boolean;
   /** Whether the installation has anything to which that applies. */
   wouldDoHarm(confirmed: Settings, signal: AbortSignal): Promise<boolean>;
-  /** Says in sentences what waits for consent, and what the worker does meanwhile. */
-  describeWaiting(inForce: Settings): string;
+  /** What the worker reports while its settings wait for consent. */
+  describeWaiting(inForce: Settings): Unconfirmed;
 }
 
 /** Consent to the retention rule for events. `own` is the worker's rule. */
@@ -82,8 +82,10 @@ export function createRuleConsent(
       }
       return false;
     },
-    describeWaiting: (inForce) =>
-      `A worker has ${formatSettings(own)}, which ${describeRule(own)}. Until you confirm that, the worker ${describeRule(inForce)}.`,
+    describeWaiting: (inForce) => ({
+      settings: { rule: own },
+      message: `A worker has ${formatSettings(own)}, which ${describeRule(own)}. Until you confirm that, the worker ${describeRule(inForce)}.`,
+    }),
   });
 }
 
@@ -105,15 +107,17 @@ export function createPeriodConsent(
     isShorterThan: (confirmed) => hasShorterPeriod(own, confirmed),
     // Any delivery counts, because 30m in place of 30d does its harm only when a receiver is next down.
     wouldDoHarm: () => hasDeliveries(db),
-    describeWaiting: (inForce) =>
-      `A worker has ${formatPeriods(own)}, which drops deliveries sooner than before. Until you confirm that, the worker applies ${formatPeriods(inForce)}.`,
+    describeWaiting: (inForce) => ({
+      settings: { periods: { expiryMs: own.expiryMs, failedMs: own.failedMs } },
+      message: `A worker has ${formatPeriods(own)}, which drops deliveries sooner than before. Until you confirm that, the worker applies ${formatPeriods(inForce)}.`,
+    }),
   });
 }
 
 function createConsent<Settings>(log: Logger, subject: Subject<Settings>): Consent<Settings> {
   const { own } = subject;
   let inForce: Settings | undefined;
-  let unconfirmed: string | undefined;
+  let unconfirmed: Unconfirmed | undefined;
 
   function isSame(first: Settings, second: Settings): boolean {
     return subject.format(first) === subject.format(second);
@@ -150,7 +154,7 @@ function createConsent<Settings>(log: Logger, subject: Subject<Settings>): Conse
       const hasChanged = previous === undefined || !isSame(previous, inForce);
       unconfirmed = subject.isShorterThan(confirmed) ? subject.describeWaiting(inForce) : undefined;
       if (hasChanged && unconfirmed !== undefined)
-        log.warn(`${unconfirmed} Correct the settings, or run: ${weirCommand("retention confirm")}`);
+        log.warn(`${unconfirmed.message} Correct the settings, or run: ${weirCommand("retention confirm")}`);
       return { inForce, hasChanged };
     },
   };

@@ -64,6 +64,7 @@ migrate:
   activeDeadlineSeconds: 3600
   # Consents to a shorter retention before the rollout. Repeat the retention settings here, such as
   # "WEIR_RETENTION=30d WEIR_RETENTION_DROP=true". If other settings need consent, the job weir-confirm fails.
+  # It also fails if it has nothing to confirm while a worker waits for consent, so clear this to undo a mistake.
   confirmRetention: ""
   settings: {}
   resources:

@@ -4,6 +4,7 @@ import { printFilter } from "../filter/print.ts";
 import { type Condition, conditionsOf, type DataField, type Filter, type Segment } from "../filter/tree.ts";
 import { type Result } from "../reason.ts";
 import { ANY_ELEMENT } from "../search/terms.ts";
+import { shellQuote } from "../shell.ts";
 import { reject, shorten } from "../violations.ts";
 import {
   arrayOf,
@@ -201,7 +202,7 @@ function optionsOf(plan: AggregatePlan): readonly Option[] {
 }
 
 function forShell(text: string): string {
-  return /^[\w.]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
+  return /^[\w.]+$/.test(text) ? text : shellQuote(text);
 }
 
 function shortNameOf(field: Grouping): string {

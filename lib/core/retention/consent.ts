@@ -1,4 +1,5 @@
 import { type Age, subtractAge } from "../store/age.ts";
+import { type DeliveryPeriods } from "./delivery-periods.ts";
 import { type RetentionRule, type ShortRetention, shortAge, shortDaysOf } from "./rule.ts";
 import { covers } from "./sources.ts";
 
@@ -11,6 +12,19 @@ import { covers } from "./sources.ts";
 //   7d for /api     3d for /api, /web    7d for /api     yes
 //
 // Months differ in length, so periods are compared by how far they reach back from `now`.
+
+/** The two kinds of settings that can need consent. Either may be left out. */
+export interface RetentionSettings {
+  readonly rule?: RetentionRule | undefined;
+  readonly periods?: DeliveryPeriods | undefined;
+}
+
+/** A worker's settings that wait for an operator's consent. */
+export interface Unconfirmed {
+  readonly settings: RetentionSettings;
+  /** Says in sentences what waits, and what the worker does meanwhile. */
+  readonly message: string;
+}
 
 /** The events that a rule removes sooner than another rule does, or deletes instead of setting them aside. */
 export interface Shortening {

@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 
+import { type Unconfirmed } from "#core/retention/consent.ts";
 import { type Logger } from "#runtime/log.ts";
 import { createPeriodicTask } from "#runtime/periodic.ts";
 import { listProcessFaults } from "#runtime/process-faults.ts";
@@ -13,7 +14,7 @@ interface RoleFaults {
   readonly name: string;
   readonly faults?: readonly string[];
   readonly postponed?: readonly string[];
-  readonly unconfirmedRetention?: string | undefined;
+  readonly unconfirmedRetention?: Unconfirmed | undefined;
 }
 
 const INTERVAL_MS = 2_000;
@@ -32,8 +33,8 @@ export function createFaultReporter(db: Database, log: Logger, roles: readonly R
         ...faults.map((message) => ({ role, message })),
         ...postponed.map((message) => ({ role, message, isPostponed: true })),
       ]),
-      ...roles.flatMap(({ name: role, unconfirmedRetention: message }): Fault[] =>
-        message === undefined ? [] : [{ role, message, code: "RETENTION_UNCONFIRMED" }],
+      ...roles.flatMap(({ name: role, unconfirmedRetention: unconfirmed }): Fault[] =>
+        unconfirmed === undefined ? [] : [{ ...unconfirmed, role, code: "RETENTION_UNCONFIRMED" }],
       ),
     ];
     if (found.length === 0 && !hasReported) return;

@@ -29,7 +29,7 @@ export async function reportFaults(db: Database, worker: string, found: readonly
 }
 
 /** The faults of all live servers and workers. */
-export async function listFaults(db: Database, signal: AbortSignal): Promise<readonly Fault[]> {
+export async function listFaults(db: Database, signal?: AbortSignal): Promise<readonly Fault[]> {
   const rows = await ormRead(db, signal)
     .select({ faults: workerFaults.faults })
     .from(workerFaults)

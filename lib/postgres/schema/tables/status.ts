@@ -1,4 +1,5 @@
 import { type TrackedFinding } from "#core/alerts/state.ts";
+import { type RetentionSettings } from "#core/retention/consent.ts";
 import { type ProcessFault } from "#runtime/process-faults.ts";
 
 import { timestampMicros } from "../../db/encoding/columns.ts";
@@ -12,6 +13,8 @@ export interface Fault extends Partial<Pick<ProcessFault, "process">> {
   readonly message: string;
   /** The task only waits for another session's lock, and has time to. The message is its name. */
   readonly isPostponed?: boolean;
+  /** The settings that wait for consent. A worker of 0.14.0 names them only in the message. */
+  readonly settings?: RetentionSettings;
 }
 
 /** The current faults of each server and worker that has any. */
