@@ -116,7 +116,9 @@ export async function measureExpiry(events: number): Promise<void> {
   const [stored, erased, tookMs] = await Promise.all([
     probe(() => storeOne(weir), 10, done.signal),
     probe(eraseOne, 250, done.signal),
-    timed(1, () => expireShortEvents(expiry, SHORT_SOURCES)).finally(() => done.abort()),
+    timed(1, () => expireShortEvents(expiry, { days: 0, sources: SHORT_SOURCES }, expiry.cutoff)).finally(
+      () => done.abort(),
+    ),
   ]);
   const left = await weir.count(
     `select count(*) from events.event where topic = '${TOPIC}' and source <> '${ORDERS}'`,

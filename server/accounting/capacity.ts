@@ -7,6 +7,7 @@ import { listShortParts } from "#postgres/retention/short-parts.ts";
 import { readSizeTrend } from "#postgres/retention/sizes.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
+import { noteKeptLonger } from "../retention/kept-longer.ts";
 import { noteRemovals } from "../retention/schedule.ts";
 import { type StatusFinding } from "../status/finding.ts";
 
@@ -26,7 +27,8 @@ export async function checkCapacity(
   const { retention, bytesPerDay = 0, ...workers } = await readSizeTrend(database, signal);
   const [capacity, now] = [ownCapacity ?? workers.capacity, Date.now()];
   const parts = retention?.short === undefined ? [] : await listShortParts(database, signal);
-  const notes = retention === undefined ? [] : noteRemovals(retention, parts, now);
+  const notes =
+    retention === undefined ? [] : [...noteRemovals(retention, parts, now), ...noteKeptLonger(retention)];
   if (capacity === undefined) return notes;
   const bytes = Number(await readDatabaseSize(database, signal));
   return [...warnOfSize({ now, bytes, capacity, bytesPerDay, retention }), ...notes];

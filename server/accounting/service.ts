@@ -28,7 +28,7 @@ import { conditionOf } from "#postgres/db/errors.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { acknowledgeRestores } from "#postgres/restores/unacknowledged.ts";
 import { countKeptEvents } from "#postgres/retention/kept-events.ts";
-import { readLastRetention } from "#postgres/retention/sizes.ts";
+import { readExpectedRule } from "#postgres/retention/confirmed-rule.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { type AdminContext } from "../context.ts";
@@ -187,7 +187,7 @@ async function readStorage(
   const lastDay = { firstHour: endHour - 24, endHour, intervalHours: 24 };
   const { histogram } = await store.overview({ ...lastDay, visibility: ALL_EVENTS, values: 1 }, signal);
   const events = histogram.buckets.reduce((sum, { count }) => sum + count, 0);
-  const rule = await readLastRetention(database);
+  const rule = await readExpectedRule(database);
   return {
     retention: rule.age === undefined && rule.short === undefined ? "" : `Weir ${describeRule(rule)}.`,
     bytes: BigInt(bytes),

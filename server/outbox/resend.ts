@@ -1,5 +1,5 @@
 import { formatEventName } from "#core/event-name.ts";
-import { shortAge, shortDaysOf } from "#core/retention/rule.ts";
+import { mayHaveExpired } from "#core/retention/expiry.ts";
 import { type Age, subtractAge } from "#core/store/age.ts";
 import { periodOfSize } from "#core/store/periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -15,8 +15,7 @@ import {
 import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
 import { clearLoss, saveResendTime } from "#postgres/restores/losses.ts";
 import { noteResent } from "#postgres/restores/outboxes.ts";
-import { findShortPart, listShortParts, type ShortPart } from "#postgres/retention/short-parts.ts";
-import { readLastRetention } from "#postgres/retention/sizes.ts";
+import { readRetentionLayout } from "#postgres/retention/short-parts.ts";
 import { countTimeSensitive } from "#postgres/subscriptions/time-sensitive.ts";
 
 /** Which entries of an outbox to publish again. Times are in microseconds since 1970. */
@@ -27,7 +26,7 @@ export interface Resend {
   readonly since: bigint;
   /** How long the outbox keeps published entries. */
   readonly outboxRetentionMs: number;
-  /** Events before this time may have expired, whatever retention the workers last reported. */
+  /** Events before this time may have expired, whatever the confirmed rule says. */
   readonly expiredBefore: bigint | undefined;
   /** Whether newer entries can have been published already. */
   readonly isRelayed: boolean;
@@ -60,7 +59,7 @@ export async function resendEntries(resend: Resend): Promise<Resent> {
   const deadline = performance.now() + budgetMs;
   const span = await readPublishedSpan(outbox);
   const warnings = resend.rest === undefined ? await warningsOf(resend, span) : [];
-  const mayHaveExpired = await readExpiryTest(resend);
+  const mayBeGone = await readExpiryTest(resend);
   const counts = { resent: 0, erased: 0, expired: 0, deadLettered: 0 };
   // The range has a fixed end, because a relay puts the resent entries back with a new time.
   let rest = resend.rest ?? { publishedAt: since, seq: 0n, until: span.now };
@@ -91,7 +90,7 @@ export async function resendEntries(resend: Resend): Promise<Resent> {
     } = Object.groupBy(batch, (entry, index) => {
       if (listed[index] !== undefined) return "erased";
       if (letters.has(entry)) return "deadLettered";
-      return mayHaveExpired(entry.source, entry.occurredAt) ? "expired" : "wanted";
+      return mayBeGone(entry.source, entry.occurredAt) ? "expired" : "wanted";
     });
     // Deleting comes first, because it also removes the repeats of an erased event, which are not on the list.
     if (erased.length > 0)
@@ -111,21 +110,11 @@ async function readExpiryTest({
   db,
   expiredBefore,
 }: Resend): Promise<(source: string, time: bigint) => boolean> {
-  const rule = await readLastRetention(db);
-  const parts = await listShortParts(db);
-  const longCutoffs = [expiredBefore, expiryCutoff(rule.age)];
-  const shortCutoffsOf = ({ pattern, expiredBefore: expired }: ShortPart): (bigint | undefined)[] => {
-    const days = shortDaysOf(rule, pattern);
-    return [
-      expired === undefined ? undefined : BigInt(expired) * 1_000n,
-      days === undefined ? undefined : expiryCutoff(shortAge(days)),
-    ];
-  };
-  return (source, time) => {
-    const part = findShortPart(parts, source, Number(time / 1_000n));
-    const cutoffs = part === undefined ? longCutoffs : [...longCutoffs, ...shortCutoffsOf(part)];
-    return cutoffs.some((cutoff) => cutoff !== undefined && time < cutoff);
-  };
+  const layout = await readRetentionLayout(db);
+  const now = Date.now();
+  return (source, time) =>
+    (expiredBefore !== undefined && time < expiredBefore) ||
+    mayHaveExpired(layout, source, Math.floor(Number(time) / 1_000), now);
 }
 
 /** The time before which a retention may have removed events. It removes only whole days. */

@@ -6,6 +6,7 @@ import { type Filter } from "#core/filter/tree.ts";
 import { countAffected } from "#core/retention/affected.ts";
 import { listShortenings, type RetentionSettings, type Shortening } from "#core/retention/consent.ts";
 import { type DeliveryPeriods, formatPeriods } from "#core/retention/delivery-periods.ts";
+import { type ShortPart } from "#core/retention/parts.ts";
 import { type RetentionRule } from "#core/retention/rule.ts";
 import { covers, filterOfPattern } from "#core/retention/sources.ts";
 import { describeAge, describeRule, formatSettings } from "#core/retention/wording.ts";
@@ -16,7 +17,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { countUnsuccessfulOlderThan, countWaitingLongerThan } from "#postgres/deliveries/drop-counts.ts";
 import { savePeriods } from "#postgres/retention/confirmed-periods.ts";
 import { confirmRule } from "#postgres/retention/confirmed-rule.ts";
-import { hasExpiredWhole, listShortParts, type ShortPart } from "#postgres/retention/short-parts.ts";
+import { listShortParts } from "#postgres/retention/short-parts.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { OperatorError } from "#runtime/service.ts";
 
@@ -193,9 +194,7 @@ async function describeShortEffect(
     `Weir would delete the new events of ${pattern} for good after ${describeAge(shortening.age)}. ` +
     `Stored events of ${pattern}: ${await describeAmount(events, shortening)}.`;
   // A part goes on taking its sources' events after they have left the setting, until its table partition ends.
-  const parts = (await listShortParts(db)).filter(
-    (part) => covers(pattern, part.pattern) && !hasExpiredWhole(part),
-  );
+  const parts = (await listShortParts(db)).filter((part) => covers(pattern, part.pattern) && !part.isDropped);
   const inParts = joinFilters("or", parts.map(filterOfPart));
   if (inParts === undefined) return `${effect} Those keep the long retention.`;
   return (

@@ -1,13 +1,13 @@
 import { mayMatchKnown } from "#core/filter/partly-known.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
 import { type Filter } from "#core/filter/tree.ts";
-import { mayMatchEvents } from "#core/retention/may-match.ts";
+import { mayMatchRemoved, type ShortPart } from "#core/retention/parts.ts";
 import { type Retained, type StoredLog } from "#core/store/log.ts";
 import { type OrderedQuery } from "#core/store/search.ts";
 import { seesAllEvents, type Visibility } from "#core/tenants/visibility.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type ExpiredTimes, readExpiredTimes } from "#postgres/retention/expired-times.ts";
-import { listShortParts, type ShortPart } from "#postgres/retention/short-parts.ts";
+import { listShortParts } from "#postgres/retention/short-parts.ts";
 
 /** What a reader asks for, and what it may see. */
 export type ReaderQuery = Pick<OrderedQuery, "filter" | "now" | "visibility">;
@@ -82,9 +82,7 @@ function findShortSpans(
   visible: Filter | undefined,
   visibility: Visibility,
 ): RemovedSpan[] {
-  const matching = parts.filter(({ pattern, removedTypes: types }) =>
-    mayMatchEvents(visible, { pattern, types }),
-  );
+  const matching = parts.filter((part) => mayMatchRemoved(visible, part));
   if (seesAllEvents(visibility))
     return matching.map(({ from, removedBefore }) => ({ from, before: removedBefore }));
   // A restricted reader learns only that a type which it may read has expired, and not when others had such events.

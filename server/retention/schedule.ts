@@ -1,10 +1,12 @@
 import { formatBytes } from "#core/byte-size.ts";
-import { shortAge, shortDaysOf } from "#core/retention/rule.ts";
+import { listExceptions } from "#core/retention/exceptions.ts";
+import { expiryOf, expiryTime } from "#core/retention/expiry.ts";
+import { type ShortPart } from "#core/retention/parts.ts";
+import { shortAge } from "#core/retention/rule.ts";
 import { describeAge, formatUtcDay } from "#core/retention/wording.ts";
 import { type Age } from "#core/store/age.ts";
-import { expiryTime, type RetentionPlan, type SizedPeriod } from "#core/store/forecast.ts";
-import { periodOfSize } from "#core/store/periods.ts";
-import { type ShortPart } from "#postgres/retention/short-parts.ts";
+import { type RetentionPlan, type SizedPeriod } from "#core/store/forecast.ts";
+import { type TimeSpan } from "#core/store/periods.ts";
 
 import { type StatusFinding } from "../status/finding.ts";
 
@@ -18,7 +20,7 @@ interface Removal extends SizedPeriod {
 export function noteRemovals(plan: RetentionPlan, parts: readonly ShortPart[], now: number): StatusFinding[] {
   const sentences = [
     ...describeShortRemovals(plan, parts, now),
-    ...describeShortStarts(plan, parts, now),
+    ...describeGaps(plan, parts, now),
     ...describeRemovals(plan, now),
   ];
   if (sentences.length === 0) return [];
@@ -58,8 +60,8 @@ function describeShortRemovals(plan: RetentionPlan, parts: readonly ShortPart[],
   // A source that was added later has no part for these days, so its events stay.
   const patterns = parts
     .filter(({ from, before }) => from < next.before && next.from < before)
-    .map(({ pattern }) => pattern)
-    .filter((pattern) => shortDaysOf(plan, pattern) !== undefined);
+    .filter(({ pattern, from }) => expiryOf({ rule: plan, parts }, pattern, from).retention === "short")
+    .map(({ pattern }) => pattern);
   const days = new Set([formatUtcDay(next.from), formatUtcDay(next.before - 1)]);
   const events = `the events of ${[...new Set(patterns)].join(", ")} dated ${[...days].join(" to ")}`;
   const sentences = [`The short retention will delete ${formatBytes(next.bytes)} ${next.when}: ${events}.`];
@@ -68,22 +70,39 @@ function describeShortRemovals(plan: RetentionPlan, parts: readonly ShortPart[],
   return sentences;
 }
 
-/** Names the sources whose events of today still get the long retention. */
-function describeShortStarts(plan: RetentionPlan, parts: readonly ShortPart[], now: number): string[] {
-  if (plan.short === undefined) return [];
-  const age = shortAge(plan.short.days);
-  const earlier = plan.age === undefined ? "stay forever" : `stay for ${describeAge(plan.age)}`;
-  return plan.short.sources.flatMap((pattern) => {
-    const part = parts.find((each) => each.pattern === pattern && each.before > now);
-    if (part === undefined)
-      return `The short retention has not begun for ${pattern}. A worker tries once an hour, but a long transaction such as a backup prevents it.`;
-    if (part.from <= now) return [];
-    const firstExpiry = expiryTime(periodOfSize(part.from, "day"), age);
-    return (
-      `The short retention applies to the events of ${pattern} dated ${formatUtcDay(part.from)} or later, ` +
-      `and deletes the first of them on ${formatUtcDay(firstExpiry)}. Earlier events ${earlier}.`
-    );
-  });
+/** Names the current and future times in which a listed source's events get the long retention. */
+function describeGaps(plan: RetentionPlan, parts: readonly ShortPart[], now: number): string[] {
+  const layout = { rule: plan, parts };
+  const exceptions = listExceptions(layout).filter(({ before }) => before > now);
+  const stay = plan.age === undefined ? "stay forever" : `stay for ${describeAge(plan.age)}`;
+  const describeGap = (pattern: string, { from, before }: TimeSpan): string[] => {
+    // No table partition exists yet for the time after the last part.
+    if (before === Infinity && from > now) return [];
+    if (before === Infinity)
+      return [
+        `The short retention has not begun for ${pattern}. A worker tries once an hour, but a long transaction such as a backup prevents it.`,
+      ];
+    if (from > now)
+      return [
+        `The events of ${pattern} dated from ${formatUtcDay(from)} to ${formatUtcDay(before - 1)} may ${stay}, because events of that time were stored before the source was listed.`,
+      ];
+    return [
+      `The short retention applies to the events of ${pattern} dated ${formatUtcDay(before)} or later, and deletes the first of them on ${formatUtcDay(expiryOf(layout, pattern, before).time)}.`,
+      `Earlier events ${stay}.`,
+    ];
+  };
+  return [...Map.groupBy(exceptions, ({ pattern }) => pattern)].flatMap(([pattern, spans]) =>
+    joinAdjacent(spans).flatMap((gap) => describeGap(pattern, gap)),
+  );
+}
+
+function joinAdjacent(spans: readonly TimeSpan[]): TimeSpan[] {
+  const joined: TimeSpan[] = [];
+  for (const { from, before } of spans) {
+    const start = joined.at(-1)?.before === from ? joined.pop()!.from : from;
+    joined.push({ from: start, before });
+  }
+  return joined;
 }
 
 function listRemovals(periods: readonly SizedPeriod[], age: Age, now: number): Removal[] {

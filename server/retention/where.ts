@@ -1,9 +1,14 @@
-import { shortAge, shortDaysOf } from "#core/retention/rule.ts";
+import { expiryOf, type LongExpiry } from "#core/retention/expiry.ts";
+import { findRemoval, type ShortPart } from "#core/retention/parts.ts";
+import { type RetentionRule, shortAge, shortDaysOf } from "#core/retention/rule.ts";
 import { matchesSource } from "#core/retention/sources.ts";
-import { describeAge, describeRule } from "#core/retention/wording.ts";
+import { describeAge, describeRule, formatUtcDay } from "#core/retention/wording.ts";
+import { type Age } from "#core/store/age.ts";
+import { periodOfSize } from "#core/store/periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { findShortPart, hasExpiredWhole, listShortParts } from "#postgres/retention/short-parts.ts";
-import { readLastRetention } from "#postgres/retention/sizes.ts";
+import { listShortParts, readRetentionLayout } from "#postgres/retention/short-parts.ts";
+
+// What `weir where` says about an event's retention. lib/core/retention/expiry.ts follows one day of events through all layers.
 
 /** An event that is stored or has expired. */
 export interface KnownEvent {
@@ -19,30 +24,42 @@ export async function describeRetentionOf(
   event: KnownEvent,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const rule = await readLastRetention(db);
-  const parts = (await listShortParts(db, signal)).filter(({ pattern }) =>
-    matchesSource(pattern, event.source),
-  );
-  const part =
-    event.time === undefined
-      ? parts.findLast(({ removedBefore }) => removedBefore !== undefined)
-      : findShortPart(parts, event.source, Number(event.time / 1_000n));
-  const long = `Weir ${describeRule({ ...rule, short: undefined })}.`;
-  if (part !== undefined) {
-    const isInPart = !(event.isStored && hasExpiredWhole(part));
-    const days = shortDaysOf(rule, part.pattern);
-    if (isInPart && days !== undefined)
-      return `The short retention applies: Weir deletes the events of ${part.pattern} after ${describeAge(shortAge(days))}.`;
-    if (!event.isStored && part.removedBefore !== undefined)
-      return `The events of ${part.pattern} had a short retention at that time.`;
-    if (event.isStored && isInPart)
-      return `The long retention applies, unless you give ${part.pattern} a short retention again: ${long}`;
+  const { source, isStored } = event;
+  const layout = await readRetentionLayout(db, signal);
+  const { rule, parts } = layout;
+  const time = event.time === undefined ? undefined : Math.floor(Number(event.time) / 1_000);
+  if (isStored && time !== undefined) {
+    const expiry = expiryOf(layout, source, time);
+    if (expiry.retention === "long") return describeLong(rule, expiry);
+    return `${describeShort(expiry.part, expiry.age)} This one expires on ${formatUtcDay(expiry.time)}.`;
   }
+  const part = time === undefined ? findLastRemoval(parts, source) : findRemoval(parts, source, time);
+  if (part === undefined) return describeLong(rule, { reason: "not listed", part });
+  const days = shortDaysOf(rule, part.pattern);
+  if (days === undefined) return `The events of ${part.pattern} had a short retention at that time.`;
+  return describeShort(part, shortAge(days));
+}
 
-  if (rule.short === undefined) return rule.age === undefined ? undefined : `The retention applies: ${long}`;
-  if (!rule.short.sources.some((pattern) => matchesSource(pattern, event.source)))
-    return `The long retention applies: ${long}`;
-  return `The long retention applies, because the event is from before its source got the short one, or arrived very late: ${long}`;
+function describeShort({ pattern }: ShortPart, age: Age): string {
+  return `The short retention applies: Weir deletes the events of ${pattern} after ${describeAge(age)}.`;
+}
+
+function describeLong(
+  rule: RetentionRule,
+  { reason, part }: Pick<LongExpiry, "reason" | "part">,
+): string | undefined {
+  const long = `Weir ${describeRule({ ...rule, short: undefined })}.`;
+  switch (reason) {
+    case "part not listed":
+      return `The long retention applies, unless you give ${part!.pattern} a short retention again: ${long}`;
+    case "part dropped":
+      return `The long retention applies, because the event arrived after the whole month had expired: ${long}`;
+    case "no part":
+      return `The long retention applies, because the short one had not begun for the event's source and time: ${long}`;
+    case "not listed":
+      if (rule.short !== undefined) return `The long retention applies: ${long}`;
+      return rule.age === undefined ? undefined : `The retention applies: ${long}`;
+  }
 }
 
 /** Says that the short retention has removed events of a source, if it has. */
@@ -51,10 +68,15 @@ export async function describeShortExpiry(
   source: string,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const part = (await listShortParts(db, signal)).findLast(
+  const part = findLastRemoval(await listShortParts(db, signal), source);
+  if (part === undefined) return undefined;
+  // The last removed day may have gone only in part.
+  const nextDay = periodOfSize(part.removedBefore! - 1, "day").before;
+  return `It may have expired: the short retention has removed events of ${part.pattern} from before ${formatUtcDay(nextDay)}.`;
+}
+
+function findLastRemoval(parts: readonly ShortPart[], source: string): ShortPart | undefined {
+  return parts.findLast(
     ({ pattern, removedBefore }) => removedBefore !== undefined && matchesSource(pattern, source),
   );
-  if (part === undefined) return undefined;
-  const day = new Date(part.removedBefore!).toISOString().slice(0, "YYYY-MM-DD".length);
-  return `It may have expired: the short retention has removed events of ${part.pattern} from before ${day}.`;
 }

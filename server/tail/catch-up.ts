@@ -1,11 +1,12 @@
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
-import { type StoredLog, type LogFloor } from "#core/store/log.ts";
+import { type StoredLog, type LogFloors } from "#core/store/log.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Share, type SharedSemaphore } from "../tenants/shares.ts";
 import { timeRead, type WorkMeter } from "../tenants/work.ts";
 import { furthest, hasReached } from "./offsets.ts";
 import { createChunk, type Chunk } from "./chunk.ts";
+import { floorFor, type TailedEvents } from "./floor.ts";
 import { type TailReader } from "./reader.ts";
 import { readStored, type StoredTopic } from "./stored.ts";
 
@@ -31,7 +32,8 @@ export type CatchUpRead =
 export interface CatchUp {
   /**
    * Reads the next chunk from `from` towards `to`. The chunk is cached for this tail, so that the tail can continue in
-   * it without holding it or reading it again. What retention removes below the tail's `promisedFrom` does not count as expired.
+   * it without holding it or reading it again. What retention removes below the tail's `promisedFrom` does not count as expired,
+   * and nor does what the short retention removes beside the tail's `events`.
    */
   read(
     tail: {
@@ -39,12 +41,13 @@ export interface CatchUp {
       readonly work?: WorkMeter | undefined;
       readonly promisedFrom?: LogOffsets | undefined;
     },
+    events: TailedEvents,
     from: LogOffsets,
     to: TailPosition,
     signal: AbortSignal,
   ): Promise<CatchUpRead>;
   /** How far retention has advanced. May be a few seconds stale. */
-  floor(): Promise<LogFloor>;
+  floor(): Promise<LogFloors>;
 }
 
 /** The approximate size limit of one read. */
@@ -74,7 +77,7 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
     return cache.delete(oldest[0]);
   }
 
-  let floor: { readonly at: number; readonly known: Promise<LogFloor> } | undefined;
+  let floor: { readonly at: number; readonly known: Promise<LogFloors> } | undefined;
 
   return {
     floor() {
@@ -86,7 +89,7 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
       }
       return floor.known;
     },
-    async read(tail, from, to, signal) {
+    async read(tail, events, from, to, signal) {
       // After a failover or a restore, the same offsets can have other events.
       const version = `${options.reader.version.id} ${to.since}`;
       for (const [key, entry] of cache) if (entry.version !== version) cache.delete(key);
@@ -110,7 +113,7 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
         );
         telemetry.count("weir.tail.reads", { by: "catch_up" });
         // Check after the read, to detect anything that retention removed before it.
-        const { offsets: first } = await log.logFloor(topic, signal);
+        const { offsets: first } = floorFor(await log.logFloor(topic, signal), events);
         const promised = furthest(from, tail.promisedFrom ?? from);
         if (!hasReached(promised, first)) return { outcome: "expired", oldest: furthest(from, first) };
         const chunk = createChunk(from, read);

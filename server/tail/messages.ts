@@ -65,7 +65,7 @@ export async function* tailMessages(
 
 function createTail(
   { reader, catchUp, cursorOf, work, telemetry }: TailMessagesOptions,
-  { from, form, matching, viewer, start, skips, heartbeatMs, until }: OpenedTail,
+  { from, form, filter, matching, viewer, start, skips, heartbeatMs, until }: OpenedTail,
   signal: AbortSignal,
   onEnd: () => void,
 ): () => Promise<TailMessage> {
@@ -212,7 +212,7 @@ function createTail(
   async function fromStore(to: LogOffsets): Promise<TailMessage | undefined> {
     if (maySkip && (isOperator ? distance(offsets, to) : sentFromStore) > SKIP_RECORDS)
       return gapTo(to, "LAG");
-    const found = await catchUp.read(self, offsets, { offsets: to, since }, signal);
+    const found = await catchUp.read(self, { filter, visibility }, offsets, { offsets: to, since }, signal);
     switch (found.outcome) {
       case "busy":
         return undefined;

@@ -6,6 +6,7 @@ import { type ReadSource } from "../health/schema-watch.ts";
 import { furthest, hasReached, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
 import { type Ahead, cursorAhead, cursorExpired, progressUnknown, tailCapacityReached } from "./errors.ts";
+import { floorFor } from "./floor.ts";
 import { type TailQuery } from "./request.ts";
 import { type CatchUp } from "./catch-up.ts";
 import { readStored, type StoredTopic } from "./stored.ts";
@@ -73,7 +74,10 @@ export async function findStart(
       ? { offsets: start.position.offsets }
       : await search(options, query, ring.end, now, signal);
   if (start.at === "last") return { offsets, since, lacking };
-  const floor = await options.catchUp.floor();
+  const floor = floorFor(await options.catchUp.floor(), {
+    filter: query.filter,
+    visibility: query.viewer.visibility,
+  });
   const oldest = furthest(offsets, floor.offsets);
   if (start.at === "moved" && start.expiredCursor !== undefined) return { offsets: oldest, since };
   const isExpired =

@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import { DEFAULT_RETRY_DELAYS_MS } from "#core/subscriptions/subscription.ts";
 import { AttemptOutcome, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Signature, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { confirmRule } from "#postgres/retention/confirmed-rule.ts";
 
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
 import { queryOnce } from "../support/postgres/query.ts";
@@ -283,10 +284,9 @@ describe("expectations", () => {
       "start_time",
     ]);
     await using db = openDatabase(fixture.weir.databaseUrl);
-    await db.pool.query(`insert into admin.database_size (day, bytes, lowest_bytes, retention)
-      values (now() + interval '1 year', 1, 1, '{"age": {"months": 0, "days": 7}}')`);
+    await confirmRule(db, { age: { months: 0, days: 7 }, drop: false });
     onTestFinished(
-      async () => void (await queryOnce(fixture.weir.databaseUrl, "delete from admin.database_size")),
+      async () => void (await queryOnce(fixture.weir.databaseUrl, "delete from admin.confirmed_retention")),
     );
     const within = (days: number) => validate({ expect: { ...expected, within: millis(days * DAY) } });
     expect(await fieldsOf(within(7))).toEqual(["subscription.expect.within"]);

@@ -97,7 +97,7 @@ export function testRetention(subject: StoreUnderTest): void {
     expect(await maintenance.retentionTime(daysAgo(-400))).toEqual(daysAgo(1));
     await run({ cutoff: daysAgo(200) });
     expect(await stored()).toEqual([0n, 1n]);
-    expect(await store.logFloor(topic)).toEqual({ offsets: new Map(), receiveTime: undefined });
+    expect(await store.logFloor(topic)).toEqual({ offsets: new Map(), receiveTime: undefined, short: [] });
     expect(await store.retained(topic)).toMatchObject({ hasRemovedEvents: false });
     const usage = await store.usage();
     expect(usage.oldestTime).toBe(occurredAt(old));
@@ -106,7 +106,11 @@ export function testRetention(subject: StoreUnderTest): void {
     await run();
     expect(await stored()).toEqual([1n]);
     expect(await store.get({ source: old.event.source, id: old.event.id }, ALL_EVENTS)).toBeUndefined();
-    expect(await store.logFloor(topic)).toEqual({ offsets: new Map([[0, 1n]]), receiveTime: old.acceptTime });
+    expect(await store.logFloor(topic)).toEqual({
+      offsets: new Map([[0, 1n]]),
+      receiveTime: old.acceptTime,
+      short: [],
+    });
     const { hasRemovedEvents, since } = await store.retained(topic);
     expect(hasRemovedEvents).toBe(true);
     expect(since).toBeGreaterThan(daysAgo(200).getTime());

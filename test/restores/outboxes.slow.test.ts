@@ -13,7 +13,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { EVENT_COLUMNS } from "#postgres/outbox/columns.ts";
 import { openOutboxDatabase, type OutboxDatabase } from "#postgres/outbox/database.ts";
 import { reportRelay } from "#postgres/outbox/status.ts";
-import { recordSize } from "#postgres/retention/sizes.ts";
+import { confirmRule } from "#postgres/retention/confirmed-rule.ts";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { toResendToken } from "../../server/outbox/resend-request.ts";
@@ -62,7 +62,7 @@ afterAll(() => stack.disposeAsync());
 beforeEach(async () => {
   await shop.owner.query("truncate weir.outbox, weir.published, weir.relays");
   await db.pool.query(
-    "delete from admin.restore; delete from admin.database_size; delete from admin.outbox_check",
+    "delete from admin.restore; delete from admin.confirmed_retention; delete from admin.outbox_check",
   );
 });
 
@@ -227,10 +227,7 @@ test.each(["restore", "resend"])(
     await record(shop.app, { id: "other-source", source: "/other", extensions });
     await record(shop.app, { id: "expired", time: new Date(now - 3 * DAY_MS).toISOString() });
     await markPublished();
-    await recordSize(db, 1n, {
-      capacity: undefined,
-      retention: { age: { months: 0, days: 1 }, drop: true, periods: [] },
-    });
+    await confirmRule(db, { age: { months: 0, days: 1 }, drop: true });
     const time = BigInt(now) * 1_000n;
     const list = [
       {

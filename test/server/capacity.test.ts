@@ -89,8 +89,14 @@ test("without a capacity or a retention, the doctor says that events are kept fo
 test("says which events the short retention deletes and when, and that earlier ones stay", async () => {
   const day = (date: number): number => Date.UTC(2200, 0, date);
   await transaction(suite.db, async (tx) => {
-    await insertShortPart(tx, "/api", { from: day(11), before: day(32) });
-    await insertShortPart(tx, "/devices/*", { from: day(20), before: day(32) });
+    for (const [pattern, from, before] of [
+      ["/api", 11, 32],
+      ["/api", 60, 91],
+      ["/devices/*", 20, 32],
+    ] as const) {
+      const id = await insertShortPart(tx, pattern, { from: day(from), before: day(before) });
+      await tx.query({ text: `create table events.event_short_${id} ()` });
+    }
   });
   const shortPeriods = [11, 12].map((date) => ({ from: day(date), before: day(date + 1), bytes: GIB }));
   const retention = {
@@ -107,6 +113,7 @@ test("says which events the short retention deletes and when, and that earlier o
     "With the later days, it will free 2.0 GiB.",
     "The short retention applies to the events of /api dated 2200-01-11 UTC or later, and deletes the first of them on 2200-01-19 UTC.",
     "Earlier events stay forever.",
+    "The events of /api dated from 2200-02-01 UTC to 2200-02-28 UTC may stay forever, because events of that time were stored before the source was listed.",
     "The short retention applies to the events of /devices/* dated 2200-01-20 UTC or later, and deletes the first of them on 2200-01-28 UTC.",
     "Earlier events stay forever.",
   ]);

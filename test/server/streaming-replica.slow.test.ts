@@ -197,7 +197,9 @@ describe("behind a load balancer, when one server lacks events that another has 
 
   test("a tail that catches up reads them where it read the progress", async () => {
     const { catchUp } = tailParts(store, persist, ahead);
-    const read = () => catchUp.read({ share: "operator" }, behind, { offsets: ahead, since: 0 }, signal);
+    const events = { filter: undefined, visibility: ALL_EVENTS };
+    const read = () =>
+      catchUp.read({ share: "operator" }, events, behind, { offsets: ahead, since: 0 }, signal);
     route = [urls[1], urls[0]];
     expect(await read()).toEqual({ outcome: "pending" });
     expect(await read()).toMatchObject({ chunk: { events: [{}, {}], end: ahead } });

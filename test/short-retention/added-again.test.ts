@@ -28,7 +28,11 @@ test("before a source gets the short retention again, the operator is told how m
     /Stored events of \/api: 1 \(.*\)\. Those keep the long retention\./,
   );
   await maintain(db, rule, noonOf(1));
-  await append(db, { id: "order", source: "/shop", time: noonOf(1) });
+  await append(
+    db,
+    { id: "order", source: "/shop", time: noonOf(1) },
+    { id: "first", source: "/api", time: noonOf(1) },
+  );
 
   await confirmRule(db, KEEP_FOREVER);
   await maintain(db, KEEP_FOREVER, noonOf(5));
@@ -38,7 +42,7 @@ test("before a source gets the short retention again, the operator is told how m
     "The long retention applies, unless you give /api a short retention again: Weir keeps events forever.",
   );
 
-  expect(await confirm(db, rule)).toMatch(/Stored events of \/api: 2 .* would delete 1 \(.*\) of them/);
+  expect(await confirm(db, rule)).toMatch(/Stored events of \/api: 3 .* would delete 2 \(.*\) of them/);
   await maintain(db, rule, noonOf(10));
   expect([...(await storedEvents(db)).keys()]).toEqual(["before", "order"]);
 });

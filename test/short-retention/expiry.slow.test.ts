@@ -52,7 +52,7 @@ async function select(db: Database, text: string): Promise<unknown[]> {
   return (await db.pool.query({ text, rowMode: "array" })).rows.flat();
 }
 
-test("a day goes when all of it has expired, which raises the log floor but is no removal by the long retention", async () => {
+test("a day goes when all of it has expired, which raises its part's log floor but is no removal by the long retention", async () => {
   const db = await openDivided();
   const store = createEventStore(db);
   await append(
@@ -65,12 +65,26 @@ test("a day goes when all of it has expired, which raises the log floor but is n
   expect(await ids(db)).toEqual(["last", "next", "order"]);
   await maintain(db, RULE, LATER);
   expect(await ids(db)).toEqual(["next", "order"]);
-  expect((await store.logFloor("events")).offsets).toEqual(new Map([[0, 2n]]));
+  expect(await store.logFloor("events")).toMatchObject({
+    offsets: new Map(),
+    short: [{ pattern: "/api", removedTypes: ["request"], offsets: new Map([[0, 2n]]) }],
+  });
   expect(await store.retained("events")).toMatchObject({ hasRemovedEvents: false });
   expect((await listShortParts(db)).slice(0, 2)).toMatchObject([
     { pattern: "/api", expiredBefore: DAY.before, removedBefore: DAY.before, removedTypes: ["request"] },
     { pattern: "/devices/*", expiredBefore: DAY.before, removedBefore: undefined, removedTypes: [] },
   ]);
+});
+
+test("while a server of Weir 0.14 is connected, the floor of all tails is raised too", async () => {
+  const db = await openDivided();
+  await append(db, { id: "api", source: "/api", time: NOON });
+  // Such a server's sessions lack the lock with which a newer process shows its level.
+  const older = await db.pool.connect();
+  using _ = { [Symbol.dispose]: () => older.release(true) };
+  await older.query("select pg_advisory_unlock_all(); set application_name = 'weir server'");
+  await maintain(db, RULE, LATER);
+  expect((await createEventStore(db).logFloor("events")).offsets).toEqual(new Map([[0, 1n]]));
 });
 
 test("the last receive time of a day is recorded apart from the long retention's, although a replay came later", async () => {
@@ -151,7 +165,7 @@ test("many late events go in several steps, and the totals agree with the rows a
   await append(db, ...late, { id: "order", source: "/orders", time: noonOf(2) });
   await catchUp(db);
   const counts: unknown[] = [];
-  for (const period of await listExpiredDays(db, ["/api"], noonOf(3), 3)) {
+  for (const period of await listExpiredDays(db, RULE.short!, noonOf(5), 3)) {
     await removeShortPeriod(db, period, async () => {}, NEVER);
     const [rolledUp] = await select(db, "select sum(count)::int from events.rollup_day where kind = 0");
     counts.push([(await ids(db)).length, rolledUp, (await sumsFromGroups(db))["/api"]?.[1]]);

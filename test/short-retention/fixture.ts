@@ -12,8 +12,10 @@ import { createEventStore, createStoreMaintenance } from "#event-store/postgres/
 import { aggregateGroups } from "#event-store/postgres/search/row-groups/aggregate/aggregate.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { confirmRule, readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
+import { describeRetentionOf } from "../../server/retention/where.ts";
 import { retentionTask } from "../../workers/retention/task.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
@@ -41,17 +43,29 @@ export async function openTestDatabase(): Promise<Database> {
 export interface MaintainOptions {
   readonly graceMs?: number;
   readonly signal?: AbortSignal;
+  /** The rule that an operator has confirmed. Default: the worker's. */
+  readonly confirmed?: RetentionRule;
+  /** The time on the database's clock. Default: that of the worker's clock. */
+  readonly databaseClock?: number;
 }
 
-/** Does once what a worker with the maintain role does, with a rule in force and a clock. */
+/** Does once what a worker with the maintain role does, with its own settings and its clock. */
 export async function maintain(
   db: Database,
   rule: RetentionRule,
   now: number,
-  { graceMs = 0, signal = new AbortController().signal }: MaintainOptions = {},
+  options: MaintainOptions = {},
 ): Promise<void> {
-  const readRule = async (): Promise<RetentionRule> => rule;
-  const common = { db, log: silentLogger, telemetry: createTelemetry(silentLogger) };
+  const {
+    graceMs = 0,
+    signal = new AbortController().signal,
+    confirmed = rule,
+    databaseClock = now,
+  } = options;
+  await confirmRule(db, confirmed);
+  const readRule = (): Promise<RetentionRule> => readRuleInForce(db, rule);
+  const readClock = async (): Promise<number> => databaseClock;
+  const common = { db, log: silentLogger, telemetry: createTelemetry(silentLogger), readClock };
   const store = createStoreMaintenance({
     ...common,
     readRetention: readRule,
@@ -138,4 +152,20 @@ export async function sumsFromGroups(
       .map((group) => describeGroup(aggregation, group))
       .map(({ key, count, sum }) => [String(key[0]), [count, Number(sum ?? 0)]]),
   );
+}
+
+/** What `weir where` says about the retention of a stored event. */
+export function whereSays(db: Database, { source, time }: Omit<Sketch, "id">): Promise<string | undefined> {
+  const event = { source, time: BigInt(time) * 1_000n, isStored: true };
+  return describeRetentionOf(db, event, new AbortController().signal);
+}
+
+/** The ids of the short parts that share a source and a time with an earlier part. */
+export async function listOverlaps(db: Database): Promise<number[]> {
+  const { rows } = await db.pool.query<{ id: number }>(
+    `select later.id from consumer.short_part as earlier join consumer.short_part as later
+      on earlier.id < later.id and (earlier.starts, earlier.ends) overlaps (later.starts, later.ends)
+      and (earlier.pattern like replace(later.pattern, '*', '%') or later.pattern like replace(earlier.pattern, '*', '%'))`,
+  );
+  return rows.map(({ id }) => id);
 }

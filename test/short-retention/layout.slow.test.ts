@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
 
+import { findParts } from "#core/retention/parts.ts";
 import { KEEP_FOREVER } from "#core/retention/rule.ts";
 import { periodOfSize } from "#core/store/periods.ts";
 import { createEventStore, measureEvents } from "#event-store/postgres/index.ts";
@@ -16,13 +17,15 @@ import {
   listAttachedParts,
   measureShortDays,
 } from "#event-store/postgres/retention/catalog.ts";
-import { createDays } from "#event-store/postgres/retention/layout.ts";
+import { createDays } from "#event-store/postgres/retention/days.ts";
+import { changeParts, listDifferences } from "#event-store/postgres/retention/layout.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { inspectConnection, withOwnConnection } from "#postgres/db/sessions/connection.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { adoptRule } from "#postgres/retention/confirmed-rule.ts";
-import { findShortPart, listShortParts } from "#postgres/retention/short-parts.ts";
+import { listShortParts } from "#postgres/retention/short-parts.ts";
 
+import { noteKeptLonger } from "../../server/retention/kept-longer.ts";
+import { createMeasurePlan } from "../../workers/retention/plan.ts";
 import { runStoreCommand } from "../support/cli/store-command.ts";
 import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
 import { expire } from "../support/persist.ts";
@@ -73,24 +76,22 @@ test("several workers divide the empty month once, which keeps the events from m
   const move = (): Promise<string> => runStoreCommand(database.url, { env: {} }, "move");
   await Promise.all([maintain(db, RULE, noonOf(10)), maintain(db, RULE, noonOf(10))]);
   expect(await partsOfMonth(db)).toEqual(["/api from 1: 8 9 10 11 12", "/devices/* from 1: 8 9 10 11 12"]);
-  await adoptRule(db, RULE, undefined);
   await expect(move()).rejects.toThrow("OpenSearch has no short retention");
 
   await maintain(db, KEEP_FOREVER, noonOf(10));
   expect(await countDividedTables(db)).toBe(0);
   expect(await listShortParts(db)).toEqual([]);
-  await adoptRule(db, KEEP_FOREVER, RULE);
   await expect(move()).rejects.toThrow(/OpenSearch needs Kafka|Set WEIR_OPENSEARCH_URL/);
 });
 
-test("the next month is divided a week before it begins, and a connection counts the tables that have rows", async () => {
+test("every future month is divided, and a connection counts the tables that have rows", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
-  const rule = shortRule(1, "/api");
-  await maintain(db, rule, MONTH_END - 7 * DAY_MS - 1);
-  expect(await listShortParts(db)).toMatchObject([{ before: MONTH_END }]);
-  await maintain(db, rule, MONTH_END - 7 * DAY_MS);
-  expect(await listShortParts(db)).toMatchObject([{ before: MONTH_END }, { from: MONTH_END }]);
+  await maintain(db, shortRule(1, "/api"), noonOf(1));
+  const spans = (await listPartitions(db.pool)).flatMap(({ from, before }) =>
+    from < MONTH ? [] : { from, before },
+  );
+  expect(await listShortParts(db)).toMatchObject(spans);
   const { partitions } = await withOwnConnection(database.url, "test", 30_000, (client) =>
     inspectConnection(client, database.url, 30_000),
   );
@@ -111,13 +112,14 @@ test("a pattern with quotes and backslashes matches only its own sources", async
   expect(await patternsById(db)).toEqual({ long: null });
 });
 
-test("a month with events ends early for each new source, and those events keep their retention", async () => {
+test("a month ends early for each new source whose events it has, and those events keep their retention", async () => {
   const db = await openTestDatabase();
   await append(db, { id: "before", source: "/api", time: noonOf(9) });
   await maintain(db, shortRule(2, "/api"), noonOf(10));
   await append(
     db,
     { id: "too soon", source: "/api", time: noonOf(11) },
+    { id: "unlisted", source: "/devices/1", time: noonOf(12) },
     { id: "api", source: "/api", time: noonOf(12) },
   );
   await maintain(db, shortRule(2, "/api"), noonOf(12));
@@ -132,10 +134,10 @@ test("a month with events ends early for each new source, and those events keep 
     { id: "early", source: "/devices/1", time: noonOf(13) },
     { id: "device", source: "/devices/1", time: noonOf(14) },
   );
-  const long = { before: null, "too soon": null, early: null };
+  const long = { before: null, "too soon": null, unlisted: null, early: null };
   expect(await patternsById(db)).toEqual({ ...long, api: "/api", device: "/devices/*" });
   const parts = await listShortParts(db);
-  expect([11, 13, 14].map((day) => findShortPart(parts, "/api", noonOf(day))?.from)).toEqual([
+  expect([11, 13, 14].map((day) => findParts(parts, "/api", noonOf(day))[0]?.from)).toEqual([
     undefined,
     MONTH + 11 * DAY_MS,
     MONTH + 13 * DAY_MS,
@@ -143,6 +145,27 @@ test("a month with events ends early for each new source, and those events keep 
 
   await maintain(db, RULE, noonOf(20));
   expect(await patternsById(db)).toEqual(long);
+});
+
+test("a month with other events gains a part for each new source at once, and its totals stay right", async () => {
+  const db = await openTestDatabase();
+  await append(db, { id: "order", source: "/orders", time: noonOf(9) });
+  await groupRows(db, { extensions: [], minOffsets: 1 });
+  await maintain(db, shortRule(2, "/api"), noonOf(10));
+  await append(db, { id: "api", source: "/api", time: noonOf(10) });
+  await maintain(db, RULE, noonOf(10));
+  await append(db, { id: "device", source: "/devices/1", time: noonOf(10) });
+  expect(await patternsById(db)).toEqual({ order: null, api: "/api", device: "/devices/*" });
+  await maintain(db, RULE, noonOf(13));
+  expect(await sumsFromGroups(db)).toEqual({ "/orders": [1, 1] });
+});
+
+test("a part is not added if an event of its source is stored after the comparison", async () => {
+  const db = await openTestDatabase();
+  const [difference] = await listDifferences(db, ["/api"], noonOf(10));
+  await append(db, { id: "between", source: "/api", time: noonOf(10) });
+  expect(await changeParts(db, difference!)).toBe(false);
+  expect([await listShortParts(db), await patternsById(db)]).toEqual([[], { between: null }]);
 });
 
 test("a worker that was killed while it ended a month early leaves no constraint on a new day table", async () => {
@@ -181,6 +204,25 @@ test("a worker removes only the parts that its rule covers whole", async () => {
   expect(await patternsById(db)).toEqual({ api: "/api", device: "/devices/*" });
   await maintain(db, shortRule(2, "/dev*"), noonOf(20));
   expect(await patternsById(db)).toEqual({ api: "/api" });
+});
+
+test("status counts the events that stay after an item was narrowed, and says why", async () => {
+  const db = await openTestDatabase();
+  await append(db, { id: "earlier", source: "/devices/7", time: MONTH - 1 });
+  await maintain(db, RULE, noonOf(10));
+  const devices = [7, 7, 8].map((n, index) => ({
+    id: `${index}`,
+    source: `/devices/${n}`,
+    time: noonOf(10),
+  }));
+  await append(db, ...devices);
+  await maintain(db, shortRule(2, "/devices/7"), noonOf(10));
+  const plan = await createMeasurePlan(db, {}, createEventStore(db))(new AbortController().signal);
+  expect(noteKeptLonger(plan!)[0]!.message.split(/(?<=\.) /)).toEqual([
+    "1 event of /devices/7 has the long retention, because it occurred before the short retention began for that source, or while it was interrupted.",
+    "2 events of /devices/7 have the long retention, because they went into the tables of a wider item, which is no longer listed.",
+    "Weir keeps events forever, unless the short retention applies.",
+  ]);
 });
 
 test("a new day table takes its rows from the late table, unless they are many", async () => {
@@ -223,9 +265,9 @@ test("a month's parts go with its last day, and what arrives after that is kept"
   await append(db, { id: "after", source: "/api", time: MONTH_END - 1 });
   await maintain(db, RULE, MONTH_END + 2 * DAY_MS);
   expect(await patternsById(db)).toEqual({ after: null, first: "/api" });
-  expect(findShortPart(await listShortParts(db), "/api", MONTH_END - 1)).toMatchObject({
-    removedBefore: MONTH_END,
-  });
+  expect(findParts(await listShortParts(db), "/api", MONTH_END - 1)).toMatchObject([
+    { isDropped: true, removedBefore: MONTH_END },
+  ]);
 });
 
 test("a part that is dropped has expired whole, although its last days had no tables", async () => {

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { formatEventName } from "#core/event-name.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { readSizeTrend } from "#postgres/retention/sizes.ts";
 
 import { readRows, runCli } from "../support/cli/status.ts";
 import { millis } from "../support/deliveries/fixture.ts";
@@ -21,6 +22,14 @@ const soon = { timeout: 60_000, interval: 200 };
 const OLD = new Date(noonOf(2)).toISOString();
 const AFTER_OLD = new Date(MONTH + 2 * DAY_MS).toISOString();
 const SINCE = `time >= "${new Date(MONTH).toISOString()}"`;
+const RETENTION = {
+  WEIR_WORKER_ROLES: "maintain",
+  WEIR_RETENTION: "13mo",
+  WEIR_RETENTION_DROP: "true",
+  WEIR_RETENTION_GRACE: "0s",
+  WEIR_RETENTION_SHORT: "7d",
+  WEIR_RETENTION_SHORT_SOURCES: "/devices/*",
+};
 const stack = new AsyncDisposableStack();
 let site: Installation;
 let db: Database;
@@ -43,7 +52,8 @@ beforeAll(async () => {
   );
   const { weir, operator } = site;
   db = stack.use(openDatabase(weir.databaseUrl));
-  for (const time of [Date.now(), noonOf(2)]) await maintain(db, shortRule(7, "/devices/*"), time);
+  const rule = { ...shortRule(7, "/devices/*"), age: { months: 13, days: 0 }, drop: true };
+  for (const time of [Date.now(), noonOf(2)]) await maintain(db, rule, time);
   const now = new Date().toISOString();
   await site.publish(
     event("/shop", "order", "old", OLD),
@@ -56,16 +66,9 @@ beforeAll(async () => {
   ).receipt!.position!;
   expiredAt = `${topic}/${partition}/${offset}`;
   afterPublishing = new Date(Date.now() + 1).toISOString();
-  await weir.startWorker({
-    WEIR_WORKER_ROLES: "maintain",
-    WEIR_RETENTION: "13mo",
-    WEIR_RETENTION_DROP: "true",
-    WEIR_RETENTION_GRACE: "0s",
-    WEIR_RETENTION_SHORT: "7d",
-    WEIR_RETENTION_SHORT_SOURCES: "/devices/*",
-  });
+  await weir.startWorker(RETENTION);
   // A worker records its rule after it has applied it.
-  await vi.waitUntil(async () => (await operator.accounting.getStorage({})).retention !== "", soon);
+  await vi.waitUntil(async () => (await readSizeTrend(db)).retention !== undefined, soon);
   const viewer = await operator.tenants.createViewerToken({ parent: "tenants/acme", filter: "id:*" });
   callers = {
     operator,
@@ -81,6 +84,16 @@ async function sum({ search }: Clients, filter: string) {
   if (message.case !== "result") throw new Error("The last message has no result.");
   const { count, complete, keptSince } = message.value;
   return { count: Number(count), complete, keptSince: keptSince && timestampMs(keptSince) };
+}
+
+/** The id of the first event of a tail that starts before all events. */
+async function tailFromStart({ tail }: Clients, filter: string): Promise<string | undefined> {
+  const ending = new AbortController();
+  using _ = { [Symbol.dispose]: () => ending.abort() };
+  const request = { filter, start: { case: "fromTime", value: { seconds: 1n } } } as const;
+  for await (const { message } of tail.tailEvents(request, { signal: ending.signal }))
+    if (message.case === "batch") return message.value.events[0]!.cloudEvent!.id;
+  return undefined;
 }
 
 describe.each(["operator", "narrow", "tenant", "viewer"] as const)("for the token of the %s", (name) => {
@@ -130,6 +143,17 @@ describe.each(["operator", "narrow", "tenant", "viewer"] as const)("for the toke
     const filter = `receive_time >= "${afterPublishing}" type = reading`;
     expect(await sum(callers[name], filter)).toMatchObject({ complete: true });
   });
+
+  test.each(["type = order", 'source = "/shop"'])("a tail of old orders goes on: %s", async (filter) => {
+    expect(await tailFromStart(callers[name], filter)).toBe("old");
+  });
+
+  test.each(["", "type = reading", 'source = "/devices/*"'])(
+    "a tail that may match the expired telemetry has expired: %j",
+    async (filter) => {
+      expect((await rejectionOf(tailFromStart(callers[name], filter))).reason).toBe("CURSOR_EXPIRED");
+    },
+  );
 
   test("a sum that ends before the short retention began is complete", async () => {
     const [from, before] = [MONTH - DAY_MS, MONTH].map((time) => new Date(time).toISOString());
@@ -218,6 +242,16 @@ test("a resend brings back an old order, and leaves out expired telemetry", asyn
   await runCli(site.weir, "outbox", "resend", "shop", "--since", "now-1h", "--yes");
   const { rows } = await shop.owner.query("select id from weir.outbox order by seq");
   expect(rows).toEqual([{ id: "order" }, { id: "recent" }]);
+});
+
+test("weir status counts the telemetry that was imported into a month that has expired", async () => {
+  await site.publish(event("/devices/2", "reading", "imported", OLD));
+  await site.weir.startWorker(RETENTION);
+  await expect
+    .poll(async () => (await runCli(site.weir, "status")).stdout.replaceAll(/\s+/g, " "), soon)
+    .toContain(
+      "1 event of /devices/* has the long retention, because it arrived after the whole month had expired.",
+    );
 });
 
 describe("a subscription", () => {

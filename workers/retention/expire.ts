@@ -1,3 +1,4 @@
+import { type ShortRetention } from "#core/retention/rule.ts";
 import { type PartitionRange } from "#core/store/log.ts";
 import { type ExpiredPeriod, type Removal, type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
@@ -68,10 +69,9 @@ export async function expireEvents(expiry: Expiry, drop: boolean): Promise<void>
 }
 
 /**
- * Like {@link expireEvents}, for the short parts that some source patterns cover. Does nothing if the store has no short
- * retention.
+ * Like {@link expireEvents}, for the short parts that a rule covers. Does nothing if the store has no short retention.
  */
-export async function expireShortEvents(expiry: Expiry, sources: readonly string[]): Promise<void> {
+export async function expireShortEvents(expiry: Expiry, rule: ShortRetention, now: Date): Promise<void> {
   const {
     store: { short },
     cutoff,
@@ -80,9 +80,9 @@ export async function expireShortEvents(expiry: Expiry, sources: readonly string
   if (short === undefined) return;
   await expireEach(
     expiry,
-    await short.listExpired(sources, cutoff),
+    await short.listExpired(rule, now),
     (period) => expirePeriod(expiry, period, ({ preserve }) => short.remove(period, preserve, signal)),
-    () => short.cleanUp(sources, cutoff, signal),
+    () => short.cleanUp(rule.sources, cutoff, signal),
   );
 }
 

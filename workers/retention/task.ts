@@ -8,13 +8,15 @@ import { type EventReader } from "#core/store/store.ts";
 import { deleteDuplicates } from "#postgres/accounting/retention.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type LogStarts } from "#postgres/log/positions.ts";
-import { recordExpiredTime } from "#postgres/retention/expired-times.ts";
+import { recordExpiredTime, takeBackExpiredTime } from "#postgres/retention/expired-times.ts";
 import { pruneKeptEvents } from "#postgres/retention/kept-events.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { expireEvents, expireShortEvents, type Expiry } from "./expire.ts";
 import { mustWait } from "./late-events.ts";
+
+// lib/core/retention/expiry.ts follows one day of events through all layers.
 
 /** How long events are kept. */
 export interface Retention {
@@ -85,7 +87,7 @@ export function retentionTask({ db, store, events, telemetry, log, retention }: 
       yield {
         name: "short",
         age: shortAge(short.days),
-        expire: (expiry) => expireShortEvents(expiry, short.sources),
+        expire: (expiry, time) => expireShortEvents(expiry, short, time),
       };
   }
 
@@ -121,6 +123,7 @@ export function retentionTask({ db, store, events, telemetry, log, retention }: 
     everyMs: CHECK_MS,
     async run(clock, signal) {
       const rule = (await retention?.readRule()) ?? KEEP_FOREVER;
+      await takeBackExpiredTime(db, clock);
       if (retention === undefined || (rule.age === undefined && rule.short === undefined)) {
         // An earlier setting may have left kept events behind.
         const run = { day: dayOf(clock), rule };

@@ -20,7 +20,7 @@ const BUDGET_MS = 10_000;
 /** Counts the stored events to which a shortening applies. If the count is not exact, there may be more. */
 export async function countAffected(
   events: Pick<EventSearch, "count">,
-  { pattern }: Shortening,
+  { pattern }: Pick<Shortening, "pattern">,
   { limit, among, signal }: CountOptions,
 ): Promise<{ readonly count: number; readonly isExact: boolean }> {
   const filter = joinFilters("and", [

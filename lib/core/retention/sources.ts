@@ -36,9 +36,14 @@ export function matchesSource(pattern: string, source: string): boolean {
   return pattern.endsWith("*") ? source.startsWith(pattern.slice(0, -1)) : source === pattern;
 }
 
-/** Whether `outer` matches every source that `inner` matches. Two patterns overlap only if one covers the other. */
+/** Whether `outer` matches every source that `inner` matches. */
 export function covers(outer: string, inner: string): boolean {
   return matchesSource(outer, inner);
+}
+
+/** Whether some source matches both patterns. */
+export function overlaps(first: string, second: string): boolean {
+  return covers(first, second) || covers(second, first);
 }
 
 const SOURCE = { kind: "string", name: "source" } as const;

@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
 
 import { type Age, subtractAge } from "./age.ts";
-import { dailyGrowth, type DailySize, expiryTime, forecastFullDay, type SizedPeriod } from "./forecast.ts";
+import { expiryTime } from "../retention/expiry.ts";
+import { dailyGrowth, type DailySize, forecastFullDay, type SizedPeriod } from "./forecast.ts";
 import { periodAt } from "./periods.ts";
 
 const DAY_MS = 86_400_000;

@@ -1,5 +1,6 @@
+import { type KeptLonger } from "../retention/exceptions.ts";
+import { expiryTime } from "../retention/expiry.ts";
 import { type RetentionRule, shortAge } from "../retention/rule.ts";
-import { type Age, subtractAge } from "./age.ts";
 import { periodAt, periodOfSize, type TimeSpan } from "./periods.ts";
 
 /** A period that has events, with its disk space. */
@@ -7,11 +8,13 @@ export interface SizedPeriod extends TimeSpan {
   readonly bytes: number;
 }
 
-/** The rule in force, and the periods in PostgreSQL that it will remove, oldest first. */
+/** The confirmed rule, and the periods in PostgreSQL that it will remove, oldest first. */
 export interface RetentionPlan extends RetentionRule {
   readonly periods: readonly SizedPeriod[];
   /** The days that the short retention will remove, once for each source pattern. Their space is not part of `periods`. */
   readonly shortPeriods?: readonly SizedPeriod[];
+  /** The stored events of the short retention's sources that have the long retention. */
+  readonly keptLonger?: readonly KeptLonger[];
 }
 
 /** The database's last and lowest size on one UTC day. */
@@ -36,13 +39,6 @@ export function dailyGrowth(days: readonly DailySize[], retention?: RetentionPla
   const limit = added.toSorted((a, b) => b - a)[2];
   if (limit === undefined) return undefined;
   return added.reduce((sum, bytes) => sum + Math.max(0, Math.min(bytes, limit)), 0) / added.length;
-}
-
-/** The midnight at which a period expires. */
-export function expiryTime({ before }: TimeSpan, age: Age): number {
-  const time = subtractAge(new Date(before), { months: -age.months, days: -age.days });
-  // That month may be too short to have the same day.
-  return time.getTime() + (subtractAge(time, age).getTime() < before ? DAY_MS : 0);
 }
 
 /** The input of {@link forecastFullDay}. Sizes are in bytes. */

@@ -1,5 +1,6 @@
 import { type LogPosition, type StoredEvent } from "../event.ts";
 import { type ExaminedEvent } from "../filter/examine.ts";
+import { type ShortPart } from "../retention/parts.ts";
 import { type LogOffsets } from "../tail/cursor.ts";
 import { type AllEvents, type Visibility } from "../tenants/visibility.ts";
 import { type SearchQuery } from "./search.ts";
@@ -17,7 +18,7 @@ export interface StoredLog {
    */
   onOneServer<T>(read: (log: StoredLog) => Promise<T>, signal?: AbortSignal): Promise<T>;
   /** Returns how far retention has advanced. */
-  logFloor(topic: string, signal?: AbortSignal): Promise<LogFloor>;
+  logFloor(topic: string, signal?: AbortSignal): Promise<LogFloors>;
   /** Reads the first events between two sets of offsets; at least one if there are any. */
   readLog(topic: string, query: LogQuery, signal?: AbortSignal): Promise<LogChunk>;
   /**
@@ -185,4 +186,9 @@ export interface LogFloor {
   readonly offsets: LogOffsets;
   /** The accept time of the last removed event in milliseconds since 1970, or undefined if none was removed. */
   readonly receiveTime: number | undefined;
+}
+
+/** The floor that applies to every reader, and those that apply only to the readers of what the short retention has removed. */
+export interface LogFloors extends LogFloor {
+  readonly short: readonly (LogFloor & Pick<ShortPart, "pattern" | "removedTypes">)[];
 }

@@ -1,4 +1,5 @@
 import { type StoredEvent } from "../event.ts";
+import { type ShortRetention } from "../retention/rule.ts";
 import { type SizedPeriod } from "./forecast.ts";
 import { type OffsetRange, type PartitionRange } from "./log.ts";
 import { type TimeSpan } from "./periods.ts";
@@ -57,8 +58,8 @@ export type ShortPeriod = Required<ExpiredPeriod>;
 
 /** The work of the short retention. `sources` are the patterns of a rule, which covers a short part if one of them matches all of its sources. */
 export interface ShortMaintenance<Tx> {
-  /** Lists the periods of the covered parts whose day ends at or before a time, oldest first. */
-  listExpired(sources: readonly string[], cutoff: Date): Promise<readonly ShortPeriod[]>;
+  /** Lists the periods that are due at a time, oldest first. */
+  listExpired(rule: ShortRetention, now: Date): Promise<readonly ShortPeriod[]>;
   /** Like {@link StoreMaintenance.remove}. It always frees the space, and records what has expired from each part. */
   remove(period: ShortPeriod, preserve: Removal<Tx>["preserve"], signal: AbortSignal): Promise<void>;
   /** Deletes the keys and finished deliveries of the removed events, and the covered parts that have expired whole. */

@@ -16,6 +16,7 @@ const VERSION = `
 select coalesce(max(generation), 1)::float8 as generation, concat_ws(' ',
   (select max(erased_at) from admin.erasure),
   (select sum(next_offset) from events.log_floor),
+  (select sum(next_offset) from consumer.short_floor),
   sum(generation) filter (where generation > 1),
   sum(next_offset) filter (where next_offset < high_water)
 ) as id

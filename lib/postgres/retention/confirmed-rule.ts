@@ -1,5 +1,5 @@
 import { allowedByBoth } from "#core/retention/consent.ts";
-import { type RetentionRule } from "#core/retention/rule.ts";
+import { KEEP_FOREVER, type RetentionRule } from "#core/retention/rule.ts";
 
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -19,6 +19,14 @@ export async function readConfirmedRule(db: Database): Promise<ConfirmedRule | u
   const text = `select rule, 1000 * extract(epoch from now() - confirmed_at)::float8 as "ageMs" from admin.confirmed_retention`;
   const [row] = await read<ConfirmedRule>(db, { text });
   return row;
+}
+
+/**
+ * Reads the rule that users must expect, which is the confirmed one. It is the same for every process, whereas the rule in force
+ * differs between workers with different settings. No worker removes more, and within a day some worker removes as much.
+ */
+export async function readExpectedRule(db: Database): Promise<RetentionRule> {
+  return (await readConfirmedRule(db))?.rule ?? KEEP_FOREVER;
 }
 
 /** Reads the rule in force for a process with the settings `own`. The first settings of an installation need no consent. */

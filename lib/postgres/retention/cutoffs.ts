@@ -3,6 +3,7 @@ import { parseStoredFilter } from "#core/filter/parse.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
 import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { mayMatchEvents } from "#core/retention/may-match.ts";
+import { mayMatchRemoved } from "#core/retention/parts.ts";
 import { shortAge, shortDaysOf } from "#core/retention/rule.ts";
 import { type Age, subtractAge } from "#core/store/age.ts";
 
@@ -10,8 +11,7 @@ import { INFINITE_MICROS } from "../db/encoding/columns.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { readVisibility } from "../event-types/public-types.ts";
-import { listShortParts } from "./short-parts.ts";
-import { readLastRetention } from "./sizes.ts";
+import { readRetentionLayout } from "./short-parts.ts";
 
 /** Stands for the types that a filter does not name. No event has an empty type. */
 const UNNAMED_TYPE = "";
@@ -42,19 +42,17 @@ export async function readRetentionCutoff(
   atMs: number,
   { filter, tenant }: Selection,
 ): Promise<bigint> {
-  const rule = await readLastRetention(db);
+  const { rule, parts } = await readRetentionLayout(db);
   const cutoffOf = (age: Age): bigint => BigInt(subtractAge(new Date(atMs), age).getTime()) * 1_000n;
   const long = rule.age === undefined ? -INFINITE_MICROS : cutoffOf(rule.age);
   if (rule.short === undefined) return long;
 
   const visible = restrictFilter(filter, await readVisibility(ormRead(db), tenant));
-  const parts = (await listShortParts(db)).filter(({ pattern }) => shortDaysOf(rule, pattern) !== undefined);
-  const mayMatchRemoved = parts.some(({ pattern, removedTypes: types }) =>
-    mayMatchEvents(visible, { pattern, types }),
-  );
+  const listed = parts.filter(({ pattern }) => shortDaysOf(rule, pattern) !== undefined);
+  const mayMatchOld = listed.some((part) => mayMatchRemoved(visible, part));
   const types = filter !== undefined && namesSource(filter) ? "any" : [UNNAMED_TYPE];
   const mayMatchNew = rule.short.sources.some((pattern) => mayMatchEvents(filter, { pattern, types }));
-  return mayMatchRemoved || mayMatchNew ? cutoffOf(shortAge(rule.short.days)) : long;
+  return mayMatchOld || mayMatchNew ? cutoffOf(shortAge(rule.short.days)) : long;
 }
 
 function namesSource(filter: Filter): boolean {

@@ -29,6 +29,13 @@ export async function recordExpiredTime(
   await db.query({ text, values: [new Date(before), hadEvents] });
 }
 
+/** Forgets that time after `now` has expired without events, which a clock that was ahead has recorded. */
+export async function takeBackExpiredTime(db: Database, now: Date): Promise<void> {
+  await db.pool.query("delete from consumer.expired_time where expired_before > $1 and not had_events", [
+    now,
+  ]);
+}
+
 const RECORD_RECEIVE_TIME = `
 insert into consumer.expired_receive_time as known (retention, latest) values ($1, $2)
 on conflict (retention) do update set latest = greatest(known.latest, excluded.latest)`;

@@ -1,44 +1,35 @@
-import { matchesSource } from "#core/retention/sources.ts";
+import { type RetentionLayout } from "#core/retention/expiry.ts";
+import { type ShortPart } from "#core/retention/parts.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 
 import { millisSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
+import { readExpectedRule } from "./confirmed-rule.ts";
 
 // Times are in milliseconds since 1970.
-
-/**
- * The events of some sources in one period of the store, which the short retention removes day by day. An event that is
- * in no short part has the long retention, whatever its source.
- */
-export interface ShortPart extends TimeSpan {
-  /** Its sources, as in `#core/retention/sources.ts`. */
-  readonly pattern: string;
-  /** The end of the latest time that has expired, whether or not it had events. Undefined if none has. */
-  readonly expiredBefore: number | undefined;
-  /** The end of the latest expired time that had events. Undefined if no event was removed. */
-  readonly removedBefore: number | undefined;
-  /** The types of the removed events, or "any" if they are too many to list. */
-  readonly removedTypes: readonly string[] | "any";
-}
 
 /** A part lists this many types of removed events. */
 export const MAX_REMOVED_TYPES = 200;
 
 interface Row extends TimeSpan {
   readonly pattern: string;
+  readonly isDropped: boolean;
   readonly expired: number | null;
   readonly removed: number | null;
   readonly types: readonly string[] | null;
 }
 
+/** SQL: whether a part's table is gone. */
+const IS_DROPPED = "(to_regclass('events.event_short_' || short_part.id) is null)";
+
 const LIST = `
-select pattern, ${millisSql("starts")} as from, ${millisSql("ends")} as before,
+select pattern, ${IS_DROPPED} as "isDropped", ${millisSql("starts")} as from, ${millisSql("ends")} as before,
   ${millisSql("expired_before")} as expired, ${millisSql("removed_before")} as removed, removed_types as types
 from consumer.short_part order by starts, id`;
 
-/** Lists the short parts, oldest first, including those that have expired whole. Empty if the setting was never used. */
+/** Lists the short parts, oldest first, including those that were dropped. Empty if the setting was never used. */
 export async function listShortParts(db: Database, signal?: AbortSignal): Promise<readonly ShortPart[]> {
   const rows = await read<Row>(db, { name: "short-parts.list", text: LIST }, signal);
   return rows.map(({ expired, removed, types, ...part }) => ({
@@ -49,20 +40,9 @@ export async function listShortParts(db: Database, signal?: AbortSignal): Promis
   }));
 }
 
-/** The short part that has or had the events with a source and time. Undefined if they have the long retention. */
-export function findShortPart(
-  parts: readonly ShortPart[],
-  source: string,
-  time: number,
-): ShortPart | undefined {
-  return parts.find(
-    ({ pattern, from, before }) => from <= time && time < before && matchesSource(pattern, source),
-  );
-}
-
-/** Whether all of a part's time has expired. An event that arrives after that is stored outside the part. */
-export function hasExpiredWhole({ expiredBefore, before }: ShortPart): boolean {
-  return expiredBefore !== undefined && expiredBefore >= before;
+/** Reads what decides when the stored events expire. */
+export async function readRetentionLayout(db: Database, signal?: AbortSignal): Promise<RetentionLayout> {
+  return { rule: await readExpectedRule(db), parts: await listShortParts(db, signal) };
 }
 
 /** Records a new part, and returns its id. */
@@ -83,25 +63,64 @@ export async function endShortPart(tx: Tx, id: number, end: number): Promise<voi
   await tx.query({ text: "delete from consumer.short_part where id = $1 and ends <= starts", values: [id] });
 }
 
+/** Returns the end of the latest time that has expired from the parts that start before a time, or -Infinity. */
+export async function readExpiredBefore(db: Pick<Tx, "query">, time: number): Promise<number> {
+  const { rows } = await db.query<{ time: number | null }>({
+    text: `select ${millisSql("max(expired_before)")} as time from consumer.short_part where starts < $1`,
+    values: [new Date(time)],
+  });
+  return rows[0]!.time ?? -Infinity;
+}
+
 const RECORD = `
 update consumer.short_part set expired_before = greatest(expired_before, $2::timestamptz),
   removed_before = greatest(removed_before, case when cardinality($3::text[]) > 0 then $2::timestamptz end),
+  last_removed = greatest(last_removed, $4::timestamptz),
   removed_types = case when removed_types is not null then (
     select case when count(distinct type) <= ${MAX_REMOVED_TYPES} then coalesce(array_agg(distinct type), '{}') end
     from unnest(removed_types || $3::text[]) as type
   ) end
 where id = $1`;
 
-/**
- * Records that some of a part's time has expired, up to `before`. Call it in the transaction that removes the events.
- *
- * @param types The types of those events. It may stop at one more than {@link MAX_REMOVED_TYPES}.
- */
+/** The events that one transaction removes from a part. */
+export interface RemovedEvents {
+  /** It may stop at one more than {@link MAX_REMOVED_TYPES}. */
+  readonly types: readonly string[];
+  /** The latest of their times. */
+  readonly last: Date | null;
+}
+
+/** Records that some of a part's time has expired, up to `before`. Call it in the transaction that removes the events. */
 export async function recordShortExpiry(
   tx: Tx,
   partId: number,
   before: number,
-  types: readonly string[],
+  { types, last }: RemovedEvents = { types: [], last: null },
 ): Promise<void> {
-  await tx.query({ text: RECORD, values: [partId, new Date(before), types] });
+  await tx.query({ text: RECORD, values: [partId, new Date(before), types, last] });
+}
+
+// A worker of Weir 0.14 moves removed_before without last_removed, which is then not in the last removed day.
+const TAKE_BACK = `
+with corrected as (
+  select id, removed, greatest(removed, case when starts < $1 then $1::timestamptz end) as expired
+  from consumer.short_part, lateral (
+    select case when removed_before > $1 and last_removed >= removed_before - interval '24 hours'
+      then date_trunc('milliseconds', last_removed) + interval '1 millisecond' else removed_before end as removed
+  ) as exact
+  where expired_before > $1 for update of short_part
+), forgotten as (
+  delete from consumer.short_part where ${IS_DROPPED} and id in (select id from corrected where removed is null) returning id
+)
+update consumer.short_part
+set removed_before = removed, expired_before = expired, ends = case when ${IS_DROPPED} then least(ends, expired) else ends end
+from corrected
+where short_part.id = corrected.id and expired is distinct from expired_before and corrected.id not in (select id from forgotten)`;
+
+/**
+ * Corrects the parts that say that time after `now` has expired, as they do after a clock was ahead. They go on recording every
+ * removal. A dropped part then ends with its expired time, so that a new part can take the rest.
+ */
+export async function takeBackShortExpiry(db: Database, now: number): Promise<void> {
+  await db.pool.query({ name: "short-parts.take-back", text: TAKE_BACK, values: [new Date(now)] });
 }

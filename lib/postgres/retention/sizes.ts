@@ -1,4 +1,3 @@
-import { KEEP_FOREVER, type RetentionRule } from "#core/retention/rule.ts";
 import { dailyGrowth, type DailySize, type RetentionPlan } from "#core/store/forecast.ts";
 
 import { type Database } from "../db/pool.ts";
@@ -47,10 +46,4 @@ export async function readSizeTrend(db: Database, signal?: AbortSignal): Promise
   const [capacity, retention] = [days.at(-1)?.capacity ?? undefined, days.at(-1)?.retention ?? undefined];
   // The last day is not complete.
   return { capacity, retention, bytesPerDay: dailyGrowth(days.slice(0, -1), retention) };
-}
-
-/** Reads the rule in force according to the last worker that recorded it, however long ago that was. */
-export async function readLastRetention(db: Database): Promise<RetentionRule> {
-  const text = "select retention from admin.database_size order by day desc limit 1";
-  return (await read<Pick<Row, "retention">>(db, { text }))[0]?.retention ?? KEEP_FOREVER;
 }

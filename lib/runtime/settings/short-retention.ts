@@ -1,7 +1,7 @@
 import { z } from "zod";
 
 import { MAX_DAY_TABLES, SHORT_DAYS_AHEAD } from "#core/retention/rule.ts";
-import { covers, isSourcePattern } from "#core/retention/sources.ts";
+import { isSourcePattern, overlaps } from "#core/retention/sources.ts";
 import { type Age } from "#core/store/age.ts";
 import { periodSize } from "#core/store/periods.ts";
 
@@ -32,7 +32,7 @@ export const shortSources: Schema<readonly string[]> = listOf(sourcePattern)
   .superRefine((patterns, context) => {
     if (patterns.length === 0) context.addIssue("must name at least one source");
     for (const [index, first] of patterns.entries()) {
-      const second = patterns.slice(index + 1).find((other) => covers(first, other) || covers(other, first));
+      const second = patterns.slice(index + 1).find((other) => overlaps(first, other));
       if (second !== undefined)
         context.addIssue(`has ${first} and ${second}, which overlap. Remove one of them.`);
     }

@@ -1,6 +1,7 @@
 import { ownEventsTopics } from "#core/postgres-topics.ts";
-import { type LogFloor, type Retained } from "#core/store/log.ts";
+import { type LogFloor, type LogFloors, type Retained } from "#core/store/log.ts";
 import { logStartTimes } from "#postgres/log/resets.ts";
+import { millisSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { type Tx } from "#postgres/db/tx.ts";
@@ -11,8 +12,7 @@ import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 // events.rollup_era has a permanent row for every log partition that was ever stored, so finding each one's last
 // event takes one index probe. The `exists` check avoids scanning a whole log partition when the table has no rows
 // from a recreated topic.
-const raiseFrom = (table: string, condition: string): string => `
-insert into events.log_floor as floor (topic, partition, log_since, next_offset, receive_time)
+const floorOf = (table: string, condition: string): string => `
 select log.topic, log.partition, log.log_since, last."offset" + 1, last.receive_time
 from (
   select * from (
@@ -24,8 +24,14 @@ from (
 cross join lateral (
   select "offset", receive_time from events.${table} as event
   where ${condition} and event.topic = log.topic and event.partition = log.partition and ${IS_IN_CURRENT_LOG} order by "offset" desc limit 1
-) as last
-on conflict (topic, partition) do update
+) as last`;
+
+/** Few pages match, if any, and the indexes find them. */
+const USE_INDEXES = "set local enable_seqscan = off";
+
+const COLUMNS = "topic, partition, log_since, next_offset, receive_time";
+
+const ONLY_RAISE = `do update
 set log_since = excluded.log_since, next_offset = excluded.next_offset,
   receive_time = greatest(floor.receive_time, excluded.receive_time)
 where (floor.log_since, floor.next_offset) < (excluded.log_since, excluded.next_offset)`;
@@ -36,13 +42,15 @@ where (floor.log_since, floor.next_offset) < (excluded.log_since, excluded.next_
  * @param table the table's name. It is interpolated into SQL, so it must never come from a user.
  */
 export async function raiseFloor(tx: Tx, table: string): Promise<void> {
-  await raise(tx, table, "true");
+  await tx.query({ text: USE_INDEXES });
+  await raiseCommonFloor(tx, floorOf(table, "true"));
 }
 
-async function raise(tx: Tx, table: string, condition: string): Promise<void> {
-  // Few pages match, if any, and the indexes find them.
-  await tx.query({ text: "set local enable_seqscan = off" });
-  await tx.query({ text: raiseFrom(table, condition) });
+/** Raises the floor that applies to every tail. `floors` is SQL that selects {@link COLUMNS}. */
+async function raiseCommonFloor(tx: Tx, floors: string): Promise<void> {
+  await tx.query({
+    text: `insert into events.log_floor as floor (${COLUMNS}) ${floors} on conflict (topic, partition) ${ONLY_RAISE}`,
+  });
 }
 
 /** SQL: whether the long retention has removed events, given that the floor has been raised. */
@@ -55,32 +63,73 @@ insert into consumer.expired_time (expired_before, had_events)
 select min(starts), true from ${PARTITIONS}
 having exists (select from events.log_floor) and ${IS_LONG_REMOVAL} and not exists (select from consumer.expired_time where had_events)`;
 
-/**
- * Like {@link raiseFloor}, for the events that the short retention removes. Call it before `recordShortExpiry`.
- *
- * @param condition SQL that selects them.
- */
-export async function raiseFloorForShort(tx: Tx, condition: string): Promise<void> {
-  await tx.query({ text: RECORD_EARLIER_REMOVAL });
-  await raise(tx, "event", condition);
+/** The events that are being removed from a short part. */
+export interface RemovedFromPart {
+  readonly id: number;
+  /** SQL that selects them. */
+  readonly condition: string;
 }
 
-/** @throws QueryTimeoutError if the pool's statement timeout is exceeded. */
-export async function logFloor(db: Database, topic: string, signal?: AbortSignal): Promise<LogFloor> {
-  const rows = await read<{ partition: number; next_offset: string; millis: string }>(
+/**
+ * Like {@link raiseFloor}, for the floors of the short parts. Call it before `recordShortExpiry`.
+ *
+ * @param hasOlderProcesses also raises the common floor, which is the only one that a server of Weir 0.14 reads.
+ */
+export async function raiseShortFloors(
+  tx: Tx,
+  parts: readonly RemovedFromPart[],
+  hasOlderProcesses: boolean,
+): Promise<void> {
+  await tx.query({ text: RECORD_EARLIER_REMOVAL });
+  await tx.query({ text: USE_INDEXES });
+  for (const { id, condition } of parts) {
+    await tx.query({
+      text: `insert into consumer.short_floor as floor (part, ${COLUMNS})
+        select ${id}, * from (${floorOf("event", condition)}) as removed on conflict (topic, part, partition) ${ONLY_RAISE}`,
+    });
+    // Even without rows, this statement fails while the events are being moved to OpenSearch.
+    await raiseCommonFloor(
+      tx,
+      `select ${COLUMNS} from consumer.short_floor where part = ${id} and ${hasOlderProcesses}`,
+    );
+  }
+}
+
+interface FloorRow {
+  /** Null for the common floor. */
+  readonly pattern: string | null;
+  readonly types: readonly string[] | null;
+  readonly offsets: Readonly<Record<string, string>>;
+  readonly millis: number;
+}
+
+const READ_FLOORS = `
+select pattern, removed_types as types, offsets, millis from (
+  select part, json_object_agg(partition, next_offset::text) as offsets, ${millisSql("max(receive_time)")} as millis
+  from (select null as part, ${COLUMNS} from events.log_floor union all select part, ${COLUMNS} from consumer.short_floor) as floor
+  left join ${logStartTimes("$1")} as log on log_partition = partition
+  where topic = $1 and floor.log_since = coalesce(log.log_since, '-infinity') group by part
+) as floors left join consumer.short_part on id = part`;
+
+/** Implements `StoredLog.logFloor`. */
+export async function logFloor(db: Database, topic: string, signal?: AbortSignal): Promise<LogFloors> {
+  const rows = await read<FloorRow>(
     db,
-    {
-      name: "log-floor.read",
-      text: `select partition, next_offset, floor(extract(epoch from receive_time) * 1000)::bigint as millis
-        from events.log_floor as floor left join ${logStartTimes("$1")} as log on log_partition = partition
-        where topic = $1 and floor.log_since = coalesce(log.log_since, '-infinity')`,
-      values: [topic],
-    },
+    { name: "log-floor.read", text: READ_FLOORS, values: [topic] },
     signal,
   );
+  const common = rows.find(({ pattern }) => pattern === null);
+  const short: LogFloors["short"] = rows.flatMap((row) =>
+    row.pattern === null ? [] : { ...toFloor(row), pattern: row.pattern, removedTypes: row.types ?? "any" },
+  );
+  return { ...toFloor(common), short };
+}
+
+function toFloor(row: FloorRow | undefined): LogFloor {
+  const offsets = Object.entries(row?.offsets ?? {});
   return {
-    offsets: new Map(rows.map((row) => [row.partition, BigInt(row.next_offset)])),
-    receiveTime: rows.length === 0 ? undefined : Math.max(...rows.map(({ millis }) => Number(millis))),
+    offsets: new Map(offsets.map(([partition, offset]) => [Number(partition), BigInt(offset)])),
+    receiveTime: row?.millis,
   };
 }
 

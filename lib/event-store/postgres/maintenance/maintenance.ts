@@ -20,10 +20,11 @@ import { measurePartitions } from "../partitions/usage.ts";
 import { createHistoryPartitions, type HistoryOptions } from "./history.ts";
 import { createIndexTerms } from "./merge-terms.ts";
 import { createRollUp, type RollUpOptions } from "./roll-up.ts";
-import { createShortRetention } from "../retention/short.ts";
+import { createShortRetention, type ShortRetentionOptions } from "../retention/short.ts";
 
 /** Options for {@link createStoreMaintenance}. `intervalMs` is that of the rollups. */
-export interface MaintenanceOptions extends RollUpOptions, Omit<HistoryOptions, "now"> {
+export interface MaintenanceOptions
+  extends RollUpOptions, Omit<HistoryOptions, "now">, Pick<ShortRetentionOptions, "readClock"> {
   /** The pool on which it creates the partitions that storing waits for. Default: `db`. */
   readonly storingDb?: Database;
   /** Decides the size of the partitions that are created in advance. */
@@ -35,7 +36,7 @@ const DAY_MS = 86_400_000;
 
 /** Looks after the table partitions, the rollups, the row groups and the term index. */
 export function createStoreMaintenance(options: MaintenanceOptions): StoreMaintenance<Tx> {
-  const { db, storingDb = db, telemetry, readRetention } = options;
+  const { db, storingDb = db, telemetry, readRetention, readClock } = options;
   const log = options.log.scope("maintain");
   const history = createHistoryPartitions({
     ...options,
@@ -43,7 +44,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
     log: options.log.scope("partitions"),
   });
   const rollUp = createRollUp({ ...options, log });
-  const short = createShortRetention({ db, telemetry, log, readRetention });
+  const short = createShortRetention({ db, telemetry, log, readClock });
   let seen: Readonly<Record<"defaultRows" | "ahead" | "detached", number>> | undefined;
 
   async function count(time: Date): Promise<void> {
@@ -69,7 +70,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
   async function endEarly(time: Date): Promise<void> {
     const isMoving = (await readMove(db.pool)) !== undefined;
     const age = isMoving ? undefined : (await readRetention()).age;
-    await endPartitionEarly(db, time, log, age, await short.needsNewPartition(time));
+    await endPartitionEarly(db, time, log, age);
   }
 
   return {

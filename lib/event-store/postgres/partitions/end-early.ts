@@ -2,6 +2,7 @@ import { type Age } from "#core/store/age.ts";
 import { periodAt, periodOfSize, periodsIn, preparedSpan, uncovered } from "#core/store/periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
+import { readExpiredBefore } from "#postgres/retention/short-parts.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { endPartsAt } from "../retention/catalog.ts";
@@ -62,7 +63,9 @@ async function shorten(
   if (old === undefined) return undefined;
   const table = `events.${old.name}`;
   const { rows } = await db.pool.query<{ max: Date | null }>(`select max(occurred_at) from ${table}`);
-  const last = Math.max(now + DAY_MS, rows[0]!.max?.getTime() ?? now);
+  // The short parts of the next partition must not overlap the time that has expired from those of this one.
+  const lastExpired = (await readExpiredBefore(db.pool, old.before)) - 1;
+  const last = Math.max(now + DAY_MS, rows[0]!.max?.getTime() ?? now, lastExpired);
   const end = (asSoonAsPossible ? periodOfSize(last, "day") : periodAt(last, retention, now)).before;
   if (end >= old.before) return undefined;
   const span = { from: old.from, before: end };
@@ -95,7 +98,8 @@ async function shorten(
   });
 }
 
-async function listConstrained(db: Pick<Tx, "query">): Promise<readonly string[]> {
+/** Names the partitions that are being ended early. */
+export async function listConstrained(db: Pick<Tx, "query">): Promise<readonly string[]> {
   const { rows } = await db.query<{ name: string }>({
     text: `select name from ${PARTITIONS} join pg_constraint on conrelid = partitions.oid and conname = '${CONSTRAINT}'`,
   });

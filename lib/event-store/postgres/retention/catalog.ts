@@ -6,13 +6,14 @@ import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { endShortPart } from "#postgres/retention/short-parts.ts";
+import { sourceMatches } from "#postgres/retention/sources.ts";
 
 import { dateOf, PARTITIONS } from "../partitions/catalog.ts";
 
 // With a short retention for /api and /devices/*, a table partition is divided by source, and each short part by day:
 //
 //   event_2027_01
-//   ├─ event_long_7                  all other sources
+//   ├─ event_long_7                  the long table: all other sources
 //   ├─ event_short_7                 /api
 //   │  ├─ event_short_7_2027_01_08   a day table
 //   │  ├─ event_short_7_2027_01_09
@@ -22,19 +23,24 @@ import { dateOf, PARTITIONS } from "../partitions/catalog.ts";
 // The number is the id of the part's row in consumer.short_part. A table's day is read from its name and not from its bounds,
 // so listing the tables takes no lock on them.
 
+/** To attach a table beside a long or late table, PostgreSQL reads all of that one while storing waits. So it may have this size at most. */
+export const MAX_READ_BYTES: number = 128 * 1024 * 1024;
+
 /** A short part whose table is in events.event. Its times are those of its partition. */
 export interface AttachedPart extends TimeSpan {
   readonly id: number;
   readonly pattern: string;
   /** The name of its partition. */
   readonly partition: string;
+  /** Whether some of its time has expired. */
+  readonly hasExpiredTime: boolean;
   /** The start of each day that has a table, oldest first. */
   readonly days: readonly number[];
 }
 
 /** SQL: a FROM item with a row for each attached part, which has the columns of consumer.short_part and its `oid` and `partition`. */
 const PARTS = `(
-  select id, pattern, partitions.starts, partitions.ends, pg_class.oid, partitions.name as partition
+  select id, pattern, expired_before, partitions.starts, partitions.ends, pg_class.oid, partitions.name as partition
   from ${PARTITIONS} join pg_inherits on inhparent = partitions.oid join pg_class on pg_class.oid = inhrelid
   join consumer.short_part on relname = 'event_short_' || id
 ) as part`;
@@ -46,7 +52,8 @@ const TABLES_OF_PART = `(
 ) as leaf`;
 
 const LIST = `
-select id, pattern, partition, ${millisSql("starts")} as from, ${millisSql("ends")} as before,
+select id, pattern, partition, expired_before is not null as "hasExpiredTime",
+  ${millisSql("starts")} as from, ${millisSql("ends")} as before,
   array(select ${millisSql("day")} from ${TABLES_OF_PART} where day is not null order by day) as days
 from ${PARTS} order by starts, id`;
 
@@ -78,6 +85,16 @@ export function dayTable(part: Pick<AttachedPart, "id">, time: number): string {
   return `${partTable(part)}_${dateOf(time)}`;
 }
 
+/** Whether a table in the schema `events` has an event of one of some source patterns, or of any source. */
+export async function hasEvents(
+  db: Pick<Tx, "query">,
+  table: string,
+  sources?: readonly string[],
+): Promise<boolean> {
+  const text = `select from events.${table} where ${sourceMatches(sources)} limit 1`;
+  return (await db.query({ text })).rowCount === 1;
+}
+
 const TABLES = `select id, leaf.oid::int8::text as table from ${PARTS}, lateral ${TABLES_OF_PART}`;
 
 /** Maps the `tableoid` of each row in a short part to the part's id. It knows the rows that were stored before the call. */
@@ -95,10 +112,10 @@ export async function endPartsAt(tx: Tx, partition: string, end: number): Promis
   for (const part of await listAttachedParts(tx)) {
     if (part.partition !== partition) continue;
     for (const day of part.days.filter((each) => each >= end)) {
-      const table = `events.${dayTable(part, day)}`;
-      const { rowCount } = await tx.query({ text: `select from ${table} limit 1` });
-      if (rowCount === 1) throw new Error(`The table partition cannot end yet, because ${table} has events.`);
-      await tx.query({ text: `drop table ${table}` });
+      const table = dayTable(part, day);
+      if (await hasEvents(tx, table))
+        throw new Error(`The table partition cannot end yet, because events.${table} has events.`);
+      await tx.query({ text: `drop table events.${table}` });
     }
     await endShortPart(tx, part.id, end);
   }

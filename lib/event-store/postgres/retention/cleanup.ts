@@ -2,10 +2,13 @@ import { type TimeSpan } from "#core/store/periods.ts";
 import { millisSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { purgeRemoved } from "#postgres/retention/deliveries.ts";
+import { recordShortExpiry } from "#postgres/retention/short-parts.ts";
 import { EVENT_HASH_SQL } from "#postgres/schema/keys.ts";
 
 import { JOIN } from "../fetch.ts";
+import { changePartitions, lockEvents } from "../partitions/change.ts";
 import { mergeSmallGroups } from "../search/row-groups/merge.ts";
+import { hasEvents, listAttachedParts, partTable } from "./catalog.ts";
 
 // Other tables have rows that belong to an event, such as its key. They cannot be deleted by their time alone, because events of
 // other sources have the same times as the removed events. So a row is deleted only if its event is no longer stored.
@@ -43,6 +46,30 @@ export async function cleanUp(
     await mergeSmallGroups(db, day, signal);
     // If more of the day was removed meanwhile, the row has a new version and stays.
     await db.pool.query("delete from events.short_cleanup where day = $1 and xmin = $2", [day, version]);
+  }
+}
+
+/**
+ * Drops the parts that a rule covers, if they end by `cutoff` and have no events left. Their sources then have the long
+ * retention in that partition.
+ */
+export async function dropExpiredParts(
+  db: Database,
+  sources: readonly string[],
+  cutoff: number,
+): Promise<void> {
+  for (const part of await listAttachedParts(db.pool, sources)) {
+    if (part.before > cutoff) continue;
+    const table = partTable(part);
+    await changePartitions(db, async (tx) => {
+      const isAttached = (await listAttachedParts(tx)).some(({ id }) => id === part.id);
+      if (!isAttached || (await hasEvents(tx, table))) return;
+      await lockEvents(tx);
+      // An event may have been stored before the lock was granted.
+      if (await hasEvents(tx, table)) return;
+      await recordShortExpiry(tx, part.id, part.before);
+      await tx.query({ text: `drop table events.${table}` });
+    });
   }
 }
 

@@ -1,12 +1,15 @@
+import { expiryOf } from "#core/retention/expiry.ts";
+import { KEEP_FOREVER, type ShortRetention } from "#core/retention/rule.ts";
 import { type ShortPeriod } from "#core/store/maintenance.ts";
 import { periodOfSize, type TimeSpan } from "#core/store/periods.ts";
 import { millisSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
-import { MAX_REMOVED_TYPES, recordShortExpiry } from "#postgres/retention/short-parts.ts";
+import { findOlderProcesses } from "#postgres/db/version-gate.ts";
+import { listShortParts, MAX_REMOVED_TYPES, recordShortExpiry } from "#postgres/retention/short-parts.ts";
 import { sourceMatches } from "#postgres/retention/sources.ts";
 
-import { raiseFloorForShort } from "../log/floor.ts";
+import { raiseShortFloors } from "../log/floor.ts";
 import { recordLastReceived } from "../log/receive-time.ts";
 import { pendingSegments } from "../log/segments.ts";
 import { changePartitions, lockEvents, waitingLonger } from "../partitions/change.ts";
@@ -22,7 +25,7 @@ import { type AttachedPart, dayTable, listAttachedParts, partTable } from "./cat
 //   who waits   work
 //   nobody      For each hour, count the rows that stay, and list the types of those that go.
 //   erasures    Repeat that for the hours whose rollups have changed meanwhile. Replace the rollups, and delete the parts' row groups.
-//   storing     Preserve what must outlive the events, record what has expired, raise the log floor, and drop the day tables.
+//   storing     Preserve what must outlive the events, record what has expired, raise the parts' log floors, and drop the day tables.
 //   nobody      Later, cleanup.ts deletes the keys and finished deliveries.
 
 const HOUR_MS = 3_600_000;
@@ -33,30 +36,31 @@ const MAX_LATE_ROWS = 20_000;
 /** Implements `ShortMaintenance.listExpired`. */
 export async function listExpiredDays(
   db: Database,
-  sources: readonly string[],
-  cutoff: number,
+  short: ShortRetention,
+  now: number,
   maxLateRows: number = MAX_LATE_ROWS,
 ): Promise<readonly ShortPeriod[]> {
-  const end = periodOfSize(cutoff, "day").from;
+  const layout = { rule: { ...KEEP_FOREVER, short }, parts: await listShortParts(db) };
   const patternsByDay = new Map<number, string[]>();
   const periods: ShortPeriod[] = [];
-  for (const part of await listAttachedParts(db.pool, sources)) {
-    for (const day of part.days) if (day < end) patternsByDay.getOrInsert(day, []).push(part.pattern);
-    for await (const span of lateSpans(db, part, Math.min(end, part.before), maxLateRows))
-      periods.push({ ...span, sources: [part.pattern] });
-  }
+  for (const part of await listAttachedParts(db.pool))
+    for (let day = part.from; day < part.before; day += DAY_MS) {
+      if (expiryOf(layout, part.pattern, day).time > now) break;
+      if (part.days.includes(day)) patternsByDay.getOrInsert(day, []).push(part.pattern);
+      else periods.push(...(await listLatePeriods(db, part, day, maxLateRows)));
+    }
   for (const [day, patterns] of patternsByDay)
     periods.push({ from: day, before: day + DAY_MS, sources: patterns });
   return periods.toSorted((a, b) => a.from - b.from);
 }
 
-/** Yields the days before `end` that have rows in a part's late table. A day with many rows comes in several spans. */
-async function* lateSpans(
+/** Lists the periods in which a day has rows in a part's late table. There are several if it has many rows. */
+async function listLatePeriods(
   db: Database,
   part: AttachedPart,
-  end: number,
+  day: number,
   maxRows: number,
-): AsyncGenerator<TimeSpan> {
+): Promise<readonly ShortPeriod[]> {
   const timeOfRow = async (span: TimeSpan, index: number): Promise<number | undefined> => {
     const { rows } = await db.pool.query<{ time: number }>(
       `select ${millisSql("occurred_at")} as time from events.event where ${isIn({ ...span, sources: [part.pattern] })}
@@ -64,18 +68,15 @@ async function* lateSpans(
     );
     return rows[0]?.time;
   };
-  for (let day = part.from; day < end; day += DAY_MS) {
-    if (part.days.includes(day)) continue;
-    let rest = { from: day, before: day + DAY_MS };
-    while (rest.from < rest.before) {
-      const first = await timeOfRow(rest, 0);
-      if (first === undefined) break;
-      const last = await timeOfRow(rest, maxRows);
-      const before = last === undefined ? rest.before : last + 1;
-      yield { from: rest.from, before };
-      rest = { from: before, before: rest.before };
-    }
+  const periods: ShortPeriod[] = [];
+  let rest = { from: day, before: day + DAY_MS };
+  while (rest.from < rest.before && (await timeOfRow(rest, 0)) !== undefined) {
+    const last = await timeOfRow(rest, maxRows);
+    const before = last === undefined ? rest.before : last + 1;
+    periods.push({ from: rest.from, before, sources: [part.pattern] });
+    rest = { from: before, before: rest.before };
   }
+  return periods;
 }
 
 /** SQL: whether an event is in a period. */
@@ -106,6 +107,7 @@ export async function removeShortPeriod(
     signal.throwIfAborted();
     changes.push(await readChange(db.pool, period, hour));
   }
+  const hasOlderProcesses = (await findOlderProcesses(db.pool)).length > 0;
   return changePartitions(db, async (tx) => {
     const parts = (await listAttachedParts(tx)).filter(
       ({ pattern, from, before }) =>
@@ -124,7 +126,11 @@ export async function removeShortPeriod(
     await removeFromGroups(tx, partIds, period);
     // `preserve` pauses storing. It waits only for the batches that are being stored, which a busy installation always has.
     await waitingLonger(tx, () => preserve(tx));
-    await raiseFloorForShort(tx, isIn(period));
+    const removed = parts.map(({ id, pattern }) => ({
+      id,
+      condition: isIn({ ...period, sources: [pattern] }),
+    }));
+    await raiseShortFloors(tx, removed, hasOlderProcesses);
     await recordLastReceived(tx, "short", { table: "event", condition: isIn(period), before: period.before });
     const hadEvents = await recordExpiry(tx, parts, period, changes);
     await removeRows(tx, parts, period);
@@ -173,7 +179,10 @@ async function recordExpiry(
       ...changes.flatMap((change) => change.types.get(pattern)!),
       ...(await listTypes(tx, notRolledUp)),
     ];
-    await recordShortExpiry(tx, id, period.before, [...new Set(types)]);
+    const { rows } = await tx.query<{ last: Date | null }>({
+      text: `select max(occurred_at) as last from events.${partTable({ id })} where ${timeIsIn(period)}`,
+    });
+    await recordShortExpiry(tx, id, period.before, { types: [...new Set(types)], last: rows[0]!.last });
     hadEvents ||= types.length > 0;
   }
   if (hadEvents)

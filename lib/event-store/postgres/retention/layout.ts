@@ -1,100 +1,106 @@
 import pg from "pg";
 
-import { MAX_DAY_TABLES, SHORT_DAYS_AHEAD, type ShortRetention } from "#core/retention/rule.ts";
-import { rangeOf } from "#core/retention/sources.ts";
-import { periodOfSize, type TimeSpan } from "#core/store/periods.ts";
+import { type ShortPart } from "#core/retention/parts.ts";
+import { overlaps, rangeOf } from "#core/retention/sources.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { RollbackError, type Tx } from "#postgres/db/tx.ts";
-import { insertShortPart, recordShortExpiry } from "#postgres/retention/short-parts.ts";
+import { endShortPart, insertShortPart, listShortParts } from "#postgres/retention/short-parts.ts";
 
 import { listPartitions, type Partition } from "../partitions/catalog.ts";
-import { changePartitions, lockEvents, waitingLonger } from "../partitions/change.ts";
-import { createPartitions, dropIfEmpty, hasEventsIn } from "../partitions/partitions.ts";
-import { attachTable, createTable, timeIsIn } from "../partitions/tables.ts";
-import { LOCK_GROUPS } from "../search/row-groups/lock.ts";
-import { type AttachedPart, dayTable, lateTable, listAttachedParts, partTable } from "./catalog.ts";
+import { changePartitions, lockEvents } from "../partitions/change.ts";
+import { listConstrained } from "../partitions/end-early.ts";
+import { createPartitions, dropIfEmpty } from "../partitions/partitions.ts";
+import { attachTable, createTable } from "../partitions/tables.ts";
+import {
+  type AttachedPart,
+  hasEvents,
+  lateTable,
+  listAttachedParts,
+  MAX_READ_BYTES,
+  partTable,
+} from "./catalog.ts";
 
-// Builds the tables that catalog.ts shows. Only an empty partition is ever divided, and no row moves from one part to
-// another. So an event has the short or the long retention from the moment when it is stored.
+// Gives the current and future partitions the short parts that catalog.ts shows. No row ever moves into or out of a part, so an
+// event has the short or the long retention from the moment when it is stored.
+//
+// A partition gains a part only while it has no event of that part's sources. A plain partition then becomes the long table of a
+// divided one, with the rows that it has. The current partition ends early if it cannot gain a part.
 
-const DAY_MS = 86_400_000;
-/** An empty table slows searches down too, so a partition is divided only this long before it begins. */
-const DIVIDE_AHEAD_MS = 7 * DAY_MS;
-/**
- * To create a day table, PostgreSQL reads the whole late table, and the day's rows move out of that table. Storing waits for
- * both. So beyond these limits, the day gets no table, and its events stay in the late table.
- */
-const MAX_LATE_BYTES = 128 * 1024 * 1024;
-const MAX_MOVED_ROWS = 5_000;
-
-/** A current or future partition whose short parts differ from those of a rule. */
-export interface OutdatedPartition extends Partition {
-  /** Whether the partition lacks a part for one of the rule's patterns. If not, it has a part that the rule does not want. */
-  readonly lacksPart: boolean;
-  readonly hasEvents: boolean;
+/** How a partition differs from a list of source patterns. */
+export interface Difference {
+  readonly partition: Partition;
+  /** The patterns for which it can gain a part. */
+  readonly missing: readonly string[];
+  /** Its parts that are not on the list and have never been used. */
+  readonly unused: readonly AttachedPart[];
+  /** Whether it lacks a part that it cannot gain. */
+  readonly isBlocked: boolean;
 }
 
-/**
- * Lists the current and future partitions that do not have exactly one short part for each of these source patterns. It
- * leaves out a partition that is not divided yet and begins more than {@link DIVIDE_AHEAD_MS} from now.
- */
-export async function listOutdated(
+/** Compares each current and future partition with a list of source patterns, oldest first. */
+export async function listDifferences(
   db: Database,
   sources: readonly string[],
   now: number,
-): Promise<readonly OutdatedPartition[]> {
-  const parts = await listAttachedParts(db.pool);
-  if (parts.length === 0 && sources.length === 0) return [];
-  const outdated: OutdatedPartition[] = [];
-  for (const partition of await listPartitions(db.pool)) {
-    if (partition.before <= now || hasExactly(parts, partition, sources)) continue;
-    const patterns = patternsOf(parts, partition);
-    if (patterns.size === 0 && partition.from > now + DIVIDE_AHEAD_MS) continue;
-    const lacksPart = !patterns.isSupersetOf(new Set(sources));
-    const hasEvents = await hasEventsIn(db.pool, partition);
-    outdated.push({ ...partition, lacksPart, hasEvents });
-  }
-  return outdated;
+): Promise<readonly Difference[]> {
+  const attached = await listAttachedParts(db.pool);
+  if (attached.length === 0 && sources.length === 0) return [];
+  const dropped = (await listShortParts(db)).filter(({ isDropped }) => isDropped);
+  const differences: Difference[] = [];
+  for (const partition of await listPartitions(db.pool))
+    if (partition.before > now)
+      differences.push(await compare(db.pool, partition, sources, attached, dropped));
+  return differences;
 }
 
-function patternsOf(parts: readonly AttachedPart[], { name }: Partition): ReadonlySet<string> {
-  return new Set(parts.filter(({ partition }) => partition === name).map(({ pattern }) => pattern));
-}
-
-function hasExactly(
-  parts: readonly AttachedPart[],
+async function compare(
+  db: Pick<Tx, "query">,
   partition: Partition,
   sources: readonly string[],
-): boolean {
-  return patternsOf(parts, partition).symmetricDifference(new Set(sources)).size === 0;
+  attached: readonly AttachedPart[],
+  dropped: readonly ShortPart[],
+): Promise<Difference> {
+  const own = attached.filter((part) => part.partition === partition.name);
+  const unused: AttachedPart[] = [];
+  for (const part of own)
+    if (!sources.includes(part.pattern) && !part.hasExpiredTime && !(await hasEvents(db, partTable(part))))
+      unused.push(part);
+  const staying = [
+    ...own.filter((part) => !unused.includes(part)),
+    ...dropped.filter(({ from, before }) => from < partition.before && before > partition.from),
+  ];
+  const lacking = sources.filter((pattern) => !own.some((part) => part.pattern === pattern));
+  const missing: string[] = [];
+  for (const pattern of lacking) {
+    if (staying.some((part) => overlaps(part.pattern, pattern))) continue;
+    const long = await findLongTable(db, partition);
+    if (long.bytes <= MAX_READ_BYTES && !(await hasEvents(db, long.name, [pattern]))) missing.push(pattern);
+  }
+  return { partition, missing, unused, isBlocked: missing.length < lacking.length };
+}
+
+/** The table with a partition's events that are in no part. That is the partition itself, unless it is divided. */
+async function findLongTable(
+  db: Pick<Tx, "query">,
+  { name }: Partition,
+): Promise<{ readonly name: string; readonly bytes: number }> {
+  const { rows } = await db.query<{ name: string; bytes: number }>({
+    text: `select relname as name, pg_relation_size(oid)::float8 as bytes from pg_class
+      where oid = coalesce((select partdefid from pg_partitioned_table where partrelid = $1::regclass), $1::regclass)`,
+    values: [`events.${name}`],
+  });
+  return rows[0]!;
 }
 
 /**
- * Replaces an empty partition with one that has the short parts of a rule, or with a plain table if there is no rule.
- * Returns false if it has events by now, or if another process has replaced it.
+ * Drops a partition's unused parts, and adds its missing ones. Returns false, with nothing changed, if an event or another
+ * process has come between.
  *
  * @throws a lock timeout if the tables stay in use.
  */
-export async function replacePartition(
-  db: Database,
-  old: Partition,
-  rule: ShortRetention | undefined,
-  now: number,
-): Promise<boolean> {
-  const replace = async (tx: Tx, existing: readonly Partition[]): Promise<void> => {
-    const exists = existing.some(({ name }) => name === old.name);
-    if (!exists) throw new RollbackError();
-    const isUpToDate = hasExactly(await listAttachedParts(tx), old, rule?.sources ?? []);
-    if (isUpToDate) throw new RollbackError();
-    // Creating the tables takes a while, so it comes before the lock for which storing waits.
-    const attachParts = rule && (await createParts(tx, old, rule, now));
-    const wasDropped = await dropIfEmpty(tx, old);
-    if (!wasDropped) throw new RollbackError();
-    if (attachParts === undefined) await createPartitions(tx, [old]);
-    else await attachParts();
-  };
+export async function changeParts(db: Database, difference: Difference): Promise<boolean> {
   try {
-    await changePartitions(db, replace);
+    await changePartitions(db, (tx, existing) => applyDifference(tx, existing, difference));
     return true;
   } catch (error) {
     if (error instanceof RollbackError) return false;
@@ -102,123 +108,65 @@ export async function replacePartition(
   }
 }
 
-/** Creates the tables below a partition. The function that it returns creates the partition itself, and attaches them. */
-async function createParts(
+async function applyDifference(
   tx: Tx,
-  partition: Partition,
-  rule: ShortRetention,
-  now: number,
-): Promise<() => Promise<void>> {
-  const parts: Pick<AttachedPart, "id" | "pattern">[] = [];
-  for (const pattern of rule.sources) {
-    const id = await insertShortPart(tx, pattern, partition);
-    const part = { id, pattern };
-    await createTable(tx, partTable(part), { partitionedBy: "occurred_at" });
-    await createTable(tx, lateTable(part));
-    await attachTable(tx, partTable(part), lateTable(part), "default");
-    for (const day of wantedDays(partition, rule, now)) {
-      await createTable(tx, dayTable(part, day.from));
-      await attachTable(tx, partTable(part), dayTable(part, day.from), day);
-    }
-    parts.push(part);
-  }
-  const longTable = `event_long_${parts[0]!.id}`;
-  await createTable(tx, longTable);
-  return async () => {
-    await createTable(tx, partition.name, { partitionedBy: "source" });
-    await attachTable(tx, partition.name, longTable, "default");
-    for (const part of parts) {
-      const { from, before } = rangeOf(part.pattern);
-      await tx.query({
-        text: `alter table events.${partition.name} attach partition events.${partTable(part)}
-          for values from (${pg.escapeLiteral(from)}) to (${pg.escapeLiteral(before)})`,
-      });
-    }
-    await attachTable(tx, "event", partition.name, partition);
-  };
-}
-
-/** The days within a span that should have a table: those that have not expired, today, and a few ahead. */
-function wantedDays({ from, before }: TimeSpan, { days }: ShortRetention, now: number): readonly TimeSpan[] {
-  const window = Array.from({ length: days + 1 + SHORT_DAYS_AHEAD }, (_, index) =>
-    periodOfSize(now + (index - days) * DAY_MS, "day"),
-  );
-  return window.filter((day) => day.from >= from && day.before <= before);
-}
-
-/**
- * Creates the missing day tables of the parts that a rule covers, and moves their rows out of the late tables. It passes
- * over a day for which that would pause storing for long. Returns the names of the tables that it has not created.
- *
- * @throws a lock timeout if the tables stay in use.
- */
-export async function createDays(
-  db: Database,
-  rule: ShortRetention,
-  now: number,
-): Promise<readonly string[]> {
-  const skipped: string[] = [];
-  for (const part of await listAttachedParts(db.pool, rule.sources))
-    for (const day of wantedDays(part, rule, now)) {
-      if (part.days.includes(day.from)) continue;
-      const outcome = await changePartitions(db, (tx) => createDay(tx, part.id, day, rule));
-      if (outcome === "skipped") skipped.push(dayTable(part, day.from));
-    }
-  return skipped;
-}
-
-async function createDay(
-  tx: Tx,
-  partId: number,
-  day: TimeSpan,
-  rule: ShortRetention,
-): Promise<"done" | "skipped"> {
-  const parts = await listAttachedParts(tx, rule.sources);
-  const part = parts.find(({ id }) => id === partId);
-  if (part === undefined || day.before > part.before || part.days.includes(day.from)) return "done";
-  const dayTables = parts.flatMap(({ days }) => days).length;
-  if (dayTables >= MAX_DAY_TABLES) return "skipped";
-  const late = `events.${lateTable(part)}`;
-  const tooLarge = await tx.query({
-    text: `select where pg_relation_size('${late}') > ${MAX_LATE_BYTES}
-      or exists (select from ${late} where ${timeIsIn(day)} offset ${MAX_MOVED_ROWS})`,
-  });
-  if (tooLarge.rowCount === 1) return "skipped";
-  const table = dayTable(part, day.from);
-  // While a partition is being ended early, its parts have a further constraint, which the new table must have too.
-  await createTable(tx, table, { like: partTable(part) });
-  // Whoever builds row groups relies on the rows staying in their places.
-  await waitingLonger(tx, () => tx.query({ text: LOCK_GROUPS }));
-  await lockEvents(tx);
-  await tx.query({
-    text: `with moved as (delete from ${late} where ${timeIsIn(day)} returning *) insert into events.${table} select * from moved`,
-  });
-  await attachTable(tx, partTable(part), table, day);
-  return "done";
-}
-
-/**
- * Drops the parts that a rule covers, if they end by `cutoff` and have no events left. Their sources then have the long
- * retention in that partition.
- */
-export async function dropExpiredParts(
-  db: Database,
-  sources: readonly string[],
-  cutoff: number,
+  existing: readonly Partition[],
+  { partition, missing, unused }: Difference,
 ): Promise<void> {
-  for (const part of await listAttachedParts(db.pool, sources)) {
-    if (part.before > cutoff) continue;
-    const table = `events.${partTable(part)}`;
-    await changePartitions(db, async (tx) => {
-      const isEmpty = async (): Promise<boolean> =>
-        (await tx.query({ text: `select from ${table} limit 1` })).rowCount === 0;
-      const isAttached = (await listAttachedParts(tx)).some(({ id }) => id === part.id);
-      if (!isAttached || !(await isEmpty())) return;
-      await lockEvents(tx);
-      // An event may have been stored before the lock was granted.
-      if (!(await isEmpty())) return;
-      await recordShortExpiry(tx, part.id, part.before, []);
-      await tx.query({ text: `drop table ${table}` });
+  const exists = existing.some(({ name }) => name === partition.name);
+  // The constraint of a partition that is being ended early would stay behind on its long table.
+  if (!exists || (await listConstrained(tx)).includes(partition.name)) throw new RollbackError();
+  const own = (await listAttachedParts(tx)).filter((part) => part.partition === partition.name);
+  const staying = own.filter((part) => !unused.some(({ id }) => id === part.id));
+  const isOverlapping = staying.some((part) => missing.some((pattern) => overlaps(part.pattern, pattern)));
+  if (isOverlapping || staying.length + unused.length !== own.length) throw new RollbackError();
+
+  // Creating the tables takes a while, so it comes before the lock for which storing waits.
+  const added: NewPart[] = [];
+  for (const pattern of missing) added.push(await createPart(tx, pattern, partition));
+  await lockEvents(tx);
+  for (const part of unused) {
+    if (await hasEvents(tx, partTable(part))) throw new RollbackError();
+    await tx.query({ text: `drop table events.${partTable(part)}` });
+    await endShortPart(tx, part.id, part.from);
+  }
+  if (added.length > 0) await attachParts(tx, partition, added);
+  else if (staying.length === 0 && (await dropIfEmpty(tx, partition)))
+    await createPartitions(tx, [partition]);
+}
+
+type NewPart = Pick<AttachedPart, "id" | "pattern">;
+
+async function createPart(tx: Tx, pattern: string, partition: Partition): Promise<NewPart> {
+  const part = { id: await insertShortPart(tx, pattern, partition), pattern };
+  await createTable(tx, partTable(part), { partitionedBy: "occurred_at" });
+  await createTable(tx, lateTable(part));
+  await attachTable(tx, partTable(part), lateTable(part), "default");
+  return part;
+}
+
+/** Attaches parts to a partition, which is divided first if it is a plain table. `tx` must keep storing out. */
+async function attachParts(tx: Tx, partition: Partition, parts: readonly NewPart[]): Promise<void> {
+  const { name } = partition;
+  const long = await findLongTable(tx, partition);
+  const patterns = parts.map(({ pattern }) => pattern);
+  if (await hasEvents(tx, long.name, patterns)) throw new RollbackError();
+  const isPlain = long.name === name;
+  const longTable = `event_long_${parts[0]!.id}`;
+  if (isPlain) {
+    await tx.query({ text: `alter table events.event detach partition events.${name}` });
+    await tx.query({ text: `alter table events.${name} rename to ${longTable}` });
+    await createTable(tx, name, { partitionedBy: "source" });
+  }
+  for (const part of parts) {
+    const { from, before } = rangeOf(part.pattern);
+    await tx.query({
+      text: `alter table events.${name} attach partition events.${partTable(part)}
+        for values from (${pg.escapeLiteral(from)}) to (${pg.escapeLiteral(before)})`,
     });
   }
+  if (!isPlain) return;
+  // PostgreSQL reads a default table again for each part that is attached after it.
+  await attachTable(tx, name, longTable, "default");
+  await attachTable(tx, "event", name, partition);
 }

@@ -1,44 +1,56 @@
-import { type ReadRetention, type ShortRetention } from "#core/retention/rule.ts";
+import { type ShortRetention } from "#core/retention/rule.ts";
 import { type ShortMaintenance, type Task } from "#core/store/maintenance.ts";
+import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { listProcesses } from "#postgres/db/version-gate.ts";
+import { readExpectedRule } from "#postgres/retention/confirmed-rule.ts";
+import { takeBackShortExpiry } from "#postgres/retention/short-parts.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { readMove } from "../../opensearch/catalog/move.ts";
+import { endPartitionEarly } from "../partitions/end-early.ts";
 import { analyzeDivided } from "./analyze.ts";
 import { measureShortDays } from "./catalog.ts";
-import { cleanUp } from "./cleanup.ts";
+import { cleanUp, dropExpiredParts } from "./cleanup.ts";
+import { createDays } from "./days.ts";
 import { listExpiredDays, removeShortPeriod } from "./expire-short.ts";
-import { createDays, dropExpiredParts, listOutdated, replacePartition } from "./layout.ts";
+import { changeParts, listDifferences } from "./layout.ts";
+
+// lib/core/retention/expiry.ts follows one day of events through the files of this folder.
+//
+// The tables follow the confirmed rule and the database's clock, and not a worker's own settings or clock. Otherwise two workers
+// that disagree would undo each other's changes for ever, each time with an exclusive lock.
 
 /** Options for {@link createShortRetention}. */
 export interface ShortRetentionOptions {
   readonly db: Database;
   readonly telemetry: Telemetry;
   readonly log: Logger;
-  readonly readRetention: ReadRetention;
+  /** Returns the time in milliseconds since 1970. Default: the database's clock. */
+  readonly readClock?: (() => Promise<number>) | undefined;
 }
 
 /** The store's side of the short retention. */
 export interface StoreShortRetention extends ShortMaintenance<Tx> {
-  /** Keep the tables in line with the rule in force. They run without a rule too, because an earlier one may have left tables. */
+  /** Keep the tables in line with the confirmed rule. They run without a rule too, because an earlier one may have left tables. */
   readonly tasks: readonly Task[];
-  /** Whether the current partition must end early, because it has events and lacks a short part of the rule in force. */
-  needsNewPartition(now: Date): Promise<boolean>;
 }
+
+const HOUR_MS = 3_600_000;
 
 /** See {@link StoreShortRetention}. */
 export function createShortRetention({
   db,
   telemetry,
   log,
-  readRetention,
+  readClock = async () => Number((await databaseTime(db.pool)) / 1_000n),
 }: ShortRetentionOptions): StoreShortRetention {
   /** Whether the events are being moved to OpenSearch. */
   const isMoving = async (): Promise<boolean> => (await readMove(db.pool)) !== undefined;
   let lastSkipped = "";
+  let lastAttempt: { readonly sources: string; readonly time: number } | undefined;
 
   /** Warns only if the days differ from the last time, because the tasks run every minute. */
   function warnAboutSkipped(days: readonly string[]): void {
@@ -51,24 +63,41 @@ export function createShortRetention({
     lastSkipped = which;
   }
 
-  /** Gives the empty partitions the short parts of the rule, and no others. */
-  async function replaceEmptyPartitions(rule: ShortRetention | undefined, now: number): Promise<void> {
+  /** Gives the partitions the short parts of the rule, as far as they can gain them. Returns whether the current one cannot. */
+  async function updateParts(rule: ShortRetention | undefined, now: number): Promise<boolean> {
     const sources = rule?.sources ?? [];
-    const outdated = await listOutdated(db, sources, now);
-    const empty = outdated.filter(({ hasEvents }) => !hasEvents);
-    if (empty.length === 0 || (await isMoving())) return;
-    for (const partition of empty) {
-      const wasReplaced = await replacePartition(db, partition, rule, now);
-      if (wasReplaced)
-        log.info("Table partition replaced", { partition: partition.name, shortSources: sources.join(",") });
-    }
+    const differences = await listDifferences(db, sources, now);
+    if (differences.length === 0 || (await isMoving())) return false;
+    const due = differences.filter(({ missing, unused }) => missing.length + unused.length > 0);
+    for (const difference of due)
+      if (await changeParts(db, difference))
+        log.info("Table partition changed", {
+          partition: difference.partition.name,
+          shortSources: sources.join(","),
+        });
+    // An event may have come between.
+    const left = due.length === 0 ? differences : await listDifferences(db, sources, now);
+    return left.some(({ partition, isBlocked }) => isBlocked && partition.from <= now);
   }
 
-  async function prepare(time: Date): Promise<void> {
-    const { short: rule } = await readRetention();
-    const now = time.getTime();
-    await replaceEmptyPartitions(rule, now);
+  /** An attempt reads the whole partition, so it is repeated only after an hour, or for another rule. */
+  function mayEndEarly(rule: ShortRetention, now: number): boolean {
+    const sources = rule.sources.join();
+    if (lastAttempt?.sources === sources && Math.abs(now - lastAttempt.time) < HOUR_MS) return false;
+    lastAttempt = { sources, time: now };
+    return true;
+  }
+
+  async function prepare(): Promise<void> {
+    const { short: rule } = await readExpectedRule(db);
+    const now = await readClock();
+    await takeBackShortExpiry(db, now);
+    const isBlocked = await updateParts(rule, now);
     if (rule === undefined) return;
+    if (isBlocked && mayEndEarly(rule, now)) {
+      await endPartitionEarly(db, new Date(now), log, undefined, true);
+      await updateParts(rule, now);
+    }
     warnAboutSkipped(await createDays(db, rule, now));
   }
 
@@ -77,15 +106,8 @@ export function createShortRetention({
       { name: "preparing the short retention", everyMs: 0, run: prepare },
       { name: "analyzing partitions", everyMs: 0, run: () => analyzeDivided(db) },
     ],
-    async needsNewPartition(time) {
-      const { short: rule } = await readRetention();
-      const [first] = await listOutdated(db, rule?.sources ?? [], time.getTime());
-      const isCurrent = first !== undefined && first.from <= time.getTime();
-      return isCurrent && first.lacksPart && first.hasEvents && !(await isMoving());
-    },
     measureDays: () => measureShortDays(db),
-    listExpired: async (sources, cutoff) =>
-      (await isMoving()) ? [] : listExpiredDays(db, sources, cutoff.getTime()),
+    listExpired: async (rule, now) => ((await isMoving()) ? [] : listExpiredDays(db, rule, now.getTime())),
     async remove(period, preserve, signal) {
       const hadEvents = await removeShortPeriod(db, period, preserve, signal);
       if (!hadEvents) return;

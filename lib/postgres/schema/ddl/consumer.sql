@@ -428,6 +428,17 @@ CREATE TABLE consumer.retention (
 );
 COMMENT ON TABLE consumer.retention IS 'Dead letters, replays and skips from before the cutoff may have been deleted.';
 
+CREATE TABLE consumer.short_floor (
+    next_offset bigint NOT NULL,
+    log_since timestamp with time zone NOT NULL,
+    receive_time timestamp with time zone NOT NULL,
+    part integer NOT NULL,
+    partition integer NOT NULL,
+    topic text NOT NULL COLLATE pg_catalog."C"
+);
+COMMENT ON TABLE consumer.short_floor IS 'Like events.log_floor, for the events that were removed from one short part. It ends only the tails that may match those events.';
+COMMENT ON COLUMN consumer.short_floor.part IS 'The id in consumer.short_part.';
+
 CREATE TABLE consumer.short_part (
     id integer NOT NULL,
     starts timestamp with time zone NOT NULL,
@@ -435,7 +446,8 @@ CREATE TABLE consumer.short_part (
     expired_before timestamp with time zone,
     removed_before timestamp with time zone,
     pattern text NOT NULL COLLATE pg_catalog."C",
-    removed_types text[] DEFAULT '{}'::text[] COLLATE pg_catalog."C"
+    removed_types text[] DEFAULT '{}'::text[] COLLATE pg_catalog."C",
+    last_removed timestamp with time zone
 );
 COMMENT ON TABLE consumer.short_part IS 'The parts of table partitions whose events have the short retention. Each has the events of some sources, in the table events.event_short_ID. A row outlives its table, to say what has expired.';
 COMMENT ON COLUMN consumer.short_part.starts IS 'With ends: the range of occurred_at.';
@@ -443,6 +455,7 @@ COMMENT ON COLUMN consumer.short_part.expired_before IS 'The end of the latest t
 COMMENT ON COLUMN consumer.short_part.removed_before IS 'The end of the latest expired time that had events.';
 COMMENT ON COLUMN consumer.short_part.pattern IS 'Its sources: one source, or a prefix and an asterisk.';
 COMMENT ON COLUMN consumer.short_part.removed_types IS 'The types of the removed events. Null if they are too many to list.';
+COMMENT ON COLUMN consumer.short_part.last_removed IS 'The latest occurred_at of a removed event. After a clock was ahead, removed_before goes back to just after it. Weir 0.14 does not set it.';
 
 ALTER TABLE consumer.short_part ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME consumer.short_part_id_seq
@@ -520,6 +533,9 @@ ALTER TABLE ONLY consumer.restart
 ALTER TABLE ONLY consumer.retention
     ADD CONSTRAINT retention_pkey PRIMARY KEY (topic);
 
+ALTER TABLE ONLY consumer.short_floor
+    ADD CONSTRAINT short_floor_pkey PRIMARY KEY (topic, part, partition);
+
 ALTER TABLE ONLY consumer.short_part
     ADD CONSTRAINT short_part_pkey PRIMARY KEY (id);
 
@@ -573,6 +589,7 @@ CREATE UNIQUE INDEX restart_open_idx ON consumer.restart USING btree (group_id) 
 COMMENT ON INDEX consumer.restart_open_idx IS 'Finds the unfinished restarts, and allows only one for each consumer group.';
 COMMENT ON INDEX consumer.restart_pkey IS 'Finds a restart by id.';
 COMMENT ON INDEX consumer.retention_pkey IS 'Finds the cutoff of a topic.';
+COMMENT ON INDEX consumer.short_floor_pkey IS 'Lists the floors of a topic, and finds one to raise it.';
 COMMENT ON INDEX consumer.short_part_pkey IS 'Finds a part, to record what has expired.';
 COMMENT ON INDEX consumer.skip_pkey IS 'Finds the skips that overlap a range of offsets.';
 
