@@ -2,7 +2,8 @@
 import { type Socket } from "node:net";
 import { expect, test, vi } from "vitest";
 
-import { KEEP_FOREVER, type RetentionRule } from "#core/retention/rule.ts";
+import { KEEP_FOREVER } from "#core/retention/rule.ts";
+import { periodOfSize } from "#core/store/periods.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
@@ -11,6 +12,7 @@ import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { confirmRule } from "#postgres/retention/confirmed-rule.ts";
 import { listShortParts } from "#postgres/retention/short-parts.ts";
 
 import {
@@ -26,12 +28,28 @@ import { createRandom, type Random } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { shortRule } from "../support/retention.ts";
 import { DAY_MS, HOUR_MS, maintain, MONTH, storedEvents, sumsFromGroups } from "./fixture.ts";
-import { Model, type ModelEvent } from "./model.ts";
+import { Model, type ModelEvent, type Run } from "./model.ts";
+import { expectForecasts, expectNothingAhead, expectRemovalsKnown } from "./reports.ts";
 
-// A real Weir stores, delivers, erases and rolls up. The test runs the retention beside it, with a clock that passes a day
-// at each step and crosses the end of a month. WEIR_FUZZ_SEED tries other cases.
+// A real Weir stores, delivers, erases and rolls up. The test runs the retention beside it, with a clock of its own. Most steps pass a
+// day. The others are outages, one of them over a month's end, and runs with a wrong clock or by a worker with other settings.
+// WEIR_FUZZ_SEED tries other cases.
 
-const STEPS = 22;
+/** Retention never trusts a clock that is ahead of the real one, so the test starts early enough for all its jumps. */
+const START = periodOfSize(MONTH - 1, "month").from;
+const PLAIN = { days: 1, clockDays: 0, disagrees: false };
+const OUTAGE = { ...PLAIN, days: 13 };
+/** In the order of a seed, these follow the outage. */
+const LATER_STEPS = [
+  ...Array.from({ length: 9 }, () => PLAIN),
+  { ...PLAIN, days: 9 },
+  { ...PLAIN, clockDays: 40 },
+  { ...PLAIN, clockDays: 5 },
+  { ...PLAIN, clockDays: -35 },
+  { ...PLAIN, clockDays: -4 },
+  { ...PLAIN, disagrees: true },
+  { ...PLAIN, disagrees: true },
+];
 const soon = { timeout: 30_000, interval: 50 };
 /** Some are the direct neighbours of a pattern's range. */
 const SOURCES = [
@@ -55,9 +73,17 @@ const RULES = [
 /** The deliveries of this type wait until the end of the test. */
 const WAITING = "alarm";
 
-function createEvents(random: Random, now: number, name: string, count: number): ModelEvent[] {
+/** `chanceOfFar` is how often an event is up to 35 days ahead, or an import from as long ago. */
+function createEvents(
+  random: Random,
+  now: number,
+  name: string,
+  count: number,
+  chanceOfFar = 0,
+): ModelEvent[] {
   return Array.from({ length: count }, (_, index) => {
-    const daysLate = random.chance(0.3) ? random.below(9) : 0;
+    const daysNear = random.chance(0.3) ? random.below(9) : 0;
+    const daysLate = random.chance(chanceOfFar) ? random.below(71) - 35 : daysNear;
     // Few different times, so that events of different sources share them. Midnight is among them.
     const time =
       (Math.floor(now / DAY_MS) - daysLate) * DAY_MS + random.pick([0, HOUR_MS + 1, 9 * HOUR_MS, DAY_MS - 1]);
@@ -83,8 +109,7 @@ function publish(to: TestSubscription, events: readonly ModelEvent[]): Promise<v
 /** Runs a worker's maintenance, and kills its connection at a statement. Returns whether it had finished before that. */
 async function maintainUntilKilled(
   url: string,
-  rule: RetentionRule,
-  now: number,
+  { own, confirmed, clock }: Omit<Run, "isComplete">,
   statements: number,
 ): Promise<boolean> {
   await using db = openDatabase(url);
@@ -100,7 +125,7 @@ async function maintainUntilKilled(
       stream.destroy();
     });
   });
-  await maintain(db, rule, now, { signal: killed.signal }).catch((error: unknown) => {
+  await maintain(db, own, clock, { confirmed, signal: killed.signal }).catch((error: unknown) => {
     if (!killed.signal.aborted) throw error;
   });
   return !killed.signal.aborted;
@@ -120,7 +145,7 @@ async function expectTotalsToAgree(db: Database, model: Model): Promise<void> {
   expect((await store.count({ ...query, limit: 1e6 })).value).toBe(model.stored.size);
   const facets = await store.facets({ ...query, fields: ["type", "source"], values: 100 });
   expect(facets.value.map(countsOf)).toEqual(expected);
-  const hours = { firstHour: MONTH / HOUR_MS, endHour: MONTH / HOUR_MS + 60 * 24, values: 100 };
+  const hours = { firstHour: START / HOUR_MS - 20 * 24, endHour: START / HOUR_MS + 95 * 24, values: 100 };
   for (const intervalHours of [12, 24]) {
     const { types, sources } = await store.overview({ visibility: ALL_EVENTS, ...hours, intervalHours });
     expect([countsOf(types), countsOf(sources)]).toEqual(expected);
@@ -166,7 +191,7 @@ async function drain({ clients }: DeliveryFixture, subscription: string): Promis
 test(`the short retention does what a plain model does (seed ${SEED})`, async () => {
   const random = createRandom(SEED);
   await using receiver = await startReceiver();
-  await using fixture = await startDeliveryFixture({ serve: true, env: { WEIR_TIME_BEHIND: "200d" } });
+  await using fixture = await startDeliveryFixture({ serve: true, env: { WEIR_TIME_BEHIND: "300d" } });
   await using db = openDatabase(fixture.weir.databaseUrl);
   const { clients } = fixture;
   const hook = await fixture.webhook({ url: receiver.url }, { filter: "data.amount:*" });
@@ -181,36 +206,54 @@ test(`the short retention does what a plain model does (seed ${SEED})`, async ()
   const untilDelivered = () =>
     vi.waitFor(() => expect(new Set(receiver.eventIds()).size).toBe(published.length), soon);
 
+  const later = LATER_STEPS.map((each) => ({ each, rank: random.below(1_000) })).toSorted(
+    (a, b) => a.rank - b.rank,
+  );
+  const steps = [PLAIN, PLAIN, PLAIN, OUTAGE, ...later.map(({ each }) => each), PLAIN];
   let rule = RULES[0]!;
-  for (let step = 0; step < STEPS; step++) {
-    const now = MONTH + (17 + step) * DAY_MS + 12 * HOUR_MS;
+  let now = START + 17 * DAY_MS + 12 * HOUR_MS;
+  for (const [step, { days, clockDays, disagrees }] of steps.entries()) {
+    now += days * DAY_MS;
     if (step > 6 && random.chance(0.2)) rule = random.pick([RULES[0]!, ...RULES]);
+    // After an outage, the events that have waited are stored before any maintenance.
+    if (days > 1) await send(createEvents(random, now, `${step}.waiting`, 12));
+    expect(model.observe(await storedEvents(db), now)).toEqual([]);
+    await confirmRule(db, rule);
+    await expectForecasts(db, model, rule);
 
+    const run = {
+      confirmed: rule,
+      own: disagrees ? random.pick(RULES) : rule,
+      clock: now + clockDays * DAY_MS,
+    };
     const statements = step > 0 && random.chance(0.4) ? 20 + random.below(400) : Infinity;
     const meanwhile = Array.from({ length: step === 0 ? 0 : 4 }, (_, batch) =>
       createEvents(random, now, `${step}.${batch}`, 4),
     );
     const victim = random.chance(0.3) ? random.pick([...model.stored.values()]) : undefined;
     const [isComplete] = await Promise.all([
-      maintainUntilKilled(fixture.weir.databaseUrl, rule, now, statements),
+      maintainUntilKilled(fixture.weir.databaseUrl, run, statements),
       (async () => {
         for (const events of meanwhile) await send(events);
       })(),
       victim && erase(clients, `id = "${victim.id}"`),
     ]);
     if (victim !== undefined) victim.isErased = true;
-    expect(model.observe(await storedEvents(db), now, { rule, now, isComplete })).toEqual([]);
+    expect(model.observe(await storedEvents(db), now, { ...run, isComplete })).toEqual([]);
+    await expectForecasts(db, model, rule);
+    await expectRemovalsKnown(db, fixture.weir.topic, model);
+    if (isComplete && clockDays === 0) await expectNothingAhead(db, model, now);
     await expectTotalsToAgree(db, model);
     await expectRemovalsOnRecord(db, fixture, model);
 
-    await send(createEvents(random, now, `${step}`, 24));
+    await send(createEvents(random, now, `${step}`, 24, 0.1));
     // A stored event is a duplicate, whatever has expired around it.
     await publish(hook, [random.pick([...model.stored.values()])]);
     if (random.chance(0.6)) await rollUp(db);
     if (random.chance(0.6)) await groupRows(db, { extensions: [], minOffsets: 1 });
     await untilDelivered();
     if (random.chance(0.15)) await rewind(clients);
-    if (random.chance(0.25) || step === STEPS - 1) {
+    if (random.chance(0.25) || step === steps.length - 1) {
       const request = {
         subscription: hook.name,
         since: { seconds: 1n },
@@ -227,7 +270,7 @@ test(`the short retention does what a plain model does (seed ${SEED})`, async ()
   await expectTotalsToAgree(db, model);
   await expectRemovalsOnRecord(db, fixture, model);
   // It comes after whatever the last backfill has queued.
-  await send(createEvents(random, MONTH, "last", 1));
+  await send(createEvents(random, START, "last", 1));
   await untilDelivered();
   expect(receiver.eventIds().toSorted()).toEqual(published.map(({ id }) => id).toSorted());
   const waiting = published.filter(({ type, isErased }) => type === WAITING && !isErased);
