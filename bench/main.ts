@@ -155,6 +155,11 @@ const THIS_CHECKOUT_ONLY: readonly Benchmark[] = [
     load: () => import("./deliveries/tenants.ts"),
   },
   {
+    name: "terms",
+    measures: "The size of the term index after ten million events at full speed",
+    load: () => import("./pipeline/terms.ts"),
+  },
+  {
     name: "wal",
     measures: "The write-ahead log that PostgreSQL writes for each event",
     load: () => import("./pipeline/wal.ts"),
