@@ -22,9 +22,12 @@ select topic, partition, log_since::text as "logSince", concat_ws(' ', generatio
   next_offset as "nextOffset", high_water as "highWater"
 from consumer.checkpoint`;
 
-/** Waits for the batches that are being stored, and blocks new ones until the transaction ends. */
+/** SQL: waits for the batches that are being stored, and blocks new ones until the transaction ends. */
+export const PAUSE_STORING = "lock table consumer.checkpoint in share mode";
+
+/** Runs {@link PAUSE_STORING}, and returns how far storing has got. */
 export async function pauseStoring(tx: Tx): Promise<StoringProgress> {
-  await tx.query({ text: "lock table consumer.checkpoint in share mode" });
+  await tx.query({ text: PAUSE_STORING });
   const partitions = await tx.query<PartitionProgress>({ text: PARTITIONS });
   const last = await tx.query<{ id: string }>({
     text: "select coalesce(max(id), 0) as id from delivery.delivery",

@@ -347,7 +347,7 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   },
   "weir.store.terms.pending": {
     unit: "By",
-    help: "Size of the unmerged search terms that the index role found in its last merge. Searches scan all of them. A few megabytes is normal under load.",
+    help: "Size of the unmerged search terms that the index role found in its last merge, or an estimate while merging is behind. Searches scan all of them. A few megabytes is normal under load.",
     labels: NONE,
   },
   "weir.store.rollups.lag": {

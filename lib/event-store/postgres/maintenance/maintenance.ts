@@ -18,6 +18,7 @@ import {
 import { deleteTimelessKeys, removePartition, safeRetentionTime } from "../retention/expire-long.ts";
 import { measurePartitions } from "../partitions/usage.ts";
 import { createHistoryPartitions, type HistoryOptions } from "./history.ts";
+import { createIndexTasks } from "./indexes.ts";
 import { createIndexTerms } from "./merge-terms.ts";
 import { createRollUp, type RollUpOptions } from "./roll-up.ts";
 import { createShortRetention, type ShortRetentionOptions } from "../retention/short.ts";
@@ -107,6 +108,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
       ...short.tasks,
       { name: "emptying the default partition", everyMs: 0, run: history.sweep },
       { name: "counting rows", everyMs: 0, run: count },
+      ...createIndexTasks(db),
     ],
     upkeep: {
       get unhealthyReason() {

@@ -1,6 +1,6 @@
 import { publicTextOf } from "#core/public-text.ts";
 import { type Job } from "#core/store/maintenance.ts";
-import { type Database } from "#postgres/db/pool.ts";
+import { type Database, statementTimeoutOf } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
 import { BULK_STEP_MS, repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -29,22 +29,73 @@ const BUSY_BYTES = 256 * 1024;
 const MIN_MERGE_BYTES = BUSY_BYTES / 2;
 const MAX_SKIPPED_ROUNDS = 4;
 
+/** A merge that takes longer is followed by one that pauses storing. Each timeout wastes a fraction of a second of work. */
+const MERGE_TIMEOUT_MS = 5_000;
+/** What a typical event adds to a pending list. */
+const TYPICAL_BYTES_PER_RECORD = 1024;
+
+const UNFINISHED_REASONS = {
+  "timed out": "storing is paused repeatedly, until a long backlog of search terms has been merged",
+  blocked: "merging search terms is waiting for a lock that another transaction holds",
+} as const;
+
+/** The last attempt of a round. */
+interface Merged {
+  /** Undefined if it left the merging to another process. */
+  readonly bytes: number | undefined;
+  readonly pausedStoring: boolean;
+}
+
 /**
  * The index role merges the term index's pending lists every few seconds while events are stored, and up to 20 times a second
- * under load. Searches also
- * find pending entries but read all of them each time, so they slow down if no process has this role. Several processes
- * may have it: one that finds the advisory lock taken skips the round. The role also analyzes new table partitions,
- * so that PostgreSQL uses their index.
+ * under load. Searches also find pending entries but read all of them each time, so they slow down if no process has this
+ * role. Several processes may have it: one that finds the advisory lock taken skips the round. The role also analyzes new
+ * table partitions, so that PostgreSQL uses their index.
  */
 export function createIndexTerms({ db, telemetry, log, intervalMs = 1_000 }: IndexTermsOptions): Job {
   let lastError: string | undefined = "the term index has not been merged yet";
   let pending: number | undefined;
-  let lastMerge = { records: 0, bytesPerRecord: 0 };
+  let lastMerge: { readonly records: number; readonly bytesPerRecord: number } | undefined;
   let skippedRounds = 0;
 
   function canWait(records: number): boolean {
+    if (lastMerge === undefined) return false;
     const expectedBytes = (records - lastMerge.records) * lastMerge.bytesPerRecord;
     return expectedBytes > 0 && expectedBytes < MIN_MERGE_BYTES && skippedRounds < MAX_SKIPPED_ROUNDS;
+  }
+
+  /** PostgreSQL tells a list's size only by merging it to its end. */
+  async function estimatePending(): Promise<number | undefined> {
+    if (lastMerge === undefined) return undefined;
+    return Math.max(0, (await countStoredRecords(db)) - lastMerge.records) * TYPICAL_BYTES_PER_RECORD;
+  }
+
+  /**
+   * Merges until the lists are empty. Under sustained load the attempts are:
+   *
+   * 1. Five seconds beside storing. The list may stay short, but is never empty.
+   * 2. Up to five seconds with storing paused. This usually finishes at once.
+   * 3. The same with twice the time, and so on. In between, only the writers that were waiting store a batch.
+   *
+   * An attempt that could not pause storing is followed by one that does not try to.
+   */
+  async function mergeAll(signal: AbortSignal): Promise<Merged> {
+    // A paused writer has the same statement timeout, and needs some of it for its own work.
+    const maxTimeoutMs = statementTimeoutOf(db) / 2;
+    let timeoutMs = Math.min(MERGE_TIMEOUT_MS, maxTimeoutMs);
+    let pausesStoring = false;
+    while (!signal.aborted) {
+      const result = await mergeTerms(db, { timeoutMs, pausesStoring });
+      if (result?.unfinished === undefined) return { bytes: result?.bytes, pausedStoring: pausesStoring };
+      if (pausesStoring) {
+        lastError = UNFINISHED_REASONS[result.unfinished];
+        pending = await estimatePending();
+        timeoutMs = Math.min(2 * timeoutMs, maxTimeoutMs);
+        log.warn("Merging search terms is behind", { reason: lastError });
+      }
+      pausesStoring = result.unfinished === "timed out";
+    }
+    return { bytes: undefined, pausedStoring: false };
   }
 
   return {
@@ -67,11 +118,13 @@ export function createIndexTerms({ db, telemetry, log, intervalMs = 1_000 }: Ind
             skippedRounds += 1;
             return { waitMs: pauseMs };
           }
-          pending = (await mergeTerms(db))?.bytes;
-          lastMerge = { records, bytesPerRecord: (pending ?? 0) / Math.max(1, records - lastMerge.records) };
+          const { bytes, pausedStoring } = await mergeAll(signal);
+          pending = bytes;
+          const newRecords = Math.max(1, records - (lastMerge?.records ?? 0));
+          lastMerge = { records, bytesPerRecord: (pending ?? 0) / newRecords };
           skippedRounds = 0;
           if (pending !== undefined && pending > 0) await analyzeNewPartitions(db);
-          if (pending !== undefined && pending > BUSY_BYTES) pauseMs = intervalMs * BUSY_PAUSE_FACTOR;
+          if (pausedStoring || (pending ?? 0) > BUSY_BYTES) pauseMs = intervalMs * BUSY_PAUSE_FACTOR;
           lastError = undefined;
         } catch (error) {
           pending = undefined;

@@ -1,6 +1,8 @@
 import { type TimeSpan } from "#core/store/periods.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
+import { listIndexOptionChanges } from "./index-options.ts";
+
 // DDL takes no parameters. Names and times are built from integers only, so they are safe to interpolate.
 
 /** Options for {@link createTable}. */
@@ -19,6 +21,7 @@ export async function createTable(
 ): Promise<void> {
   const partitioning = partitionedBy === undefined ? "" : ` partition by range (${partitionedBy})`;
   await tx.query({ text: `create table events.${name} (like events.${like} including all)${partitioning}` });
+  for (const text of await listIndexOptionChanges(tx, name)) await tx.query({ text });
   // LIKE does not copy the columns' statistics targets.
   const { rows: targets } = await tx.query<{ target: string }>({
     text: `select format('alter column %I set statistics %s', attname, attstattarget) as target

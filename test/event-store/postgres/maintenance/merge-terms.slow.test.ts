@@ -76,7 +76,7 @@ test("a table that retention drops during a merge is no error", async () => {
   expect(await merging).toMatchObject([{ status: "fulfilled" }]);
 });
 
-test("writers leave all merging to the index role", async () => {
+test("writers leave the merging of a short list to the index role", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   await leavePending(db);
