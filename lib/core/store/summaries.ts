@@ -98,7 +98,8 @@ export function fieldSets(filter: SearchQuery["filter"], fields: readonly FacetF
   return sets;
 }
 
-function fieldOf(field: FacetField): Field {
+/** The field of a filter that a facet counts. */
+export function fieldOf(field: FacetField): Field {
   if (field === "severity" || field === "tags") return { kind: field };
   if (field === "type" || field === "source" || field === "subject") return { kind: "string", name: field };
   return { kind: "extension", name: field.slice("ext.".length) };

@@ -37,6 +37,8 @@ export interface Database extends AsyncDisposable {
   readonly wouldConnect: () => boolean;
   /** How long a caller may wait for a connection. A time limit that decides whether the database is available must add it. */
   readonly connectTimeoutMs: number;
+  /** How long one statement on the main pool may run. */
+  readonly statementTimeoutMs: number;
   /** How long a recent login took, or 0. A login takes several round trips, so this also grows with the distance. */
   readonly loginMs: () => number;
   /** In a budget: the error with which a connection has just been refused for lack of slots. */
@@ -116,6 +118,7 @@ export function createDatabase(options: DatabaseOptions): Database {
       waiting: pool.waitingCount,
     }),
     connectTimeoutMs,
+    statementTimeoutMs: options.statementTimeoutMs,
     loginMs: () => pool.logins.lastMs,
     wouldConnect: () => pool.idleCount === 0 && pool.totalCount < options.poolSize,
     ...(options.tracer && { startSpan: spansOf(options.tracer, url) }),

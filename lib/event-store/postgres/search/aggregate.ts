@@ -17,7 +17,9 @@ import { type Budget } from "#runtime/budget.ts";
 import { scanInto } from "../../scan-aggregate.ts";
 import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
 import { PAGE_INDEX_PREDICATE } from "./planner/page-index.ts";
-import { aggregateGroups, areGroupsFaster } from "./row-groups/aggregate/aggregate.ts";
+import { storeStatistics } from "./planner/statistics.ts";
+import { aggregateGroups } from "./row-groups/aggregate/aggregate.ts";
+import { estimateSaving, MATCH_COSTS } from "./row-groups/matches/costs.ts";
 import { exportEvents } from "./search.ts";
 
 /** An attempt fails if an erasure replaces a group at the wrong moment, and another is much quicker than a scan. */
@@ -31,7 +33,8 @@ export async function* aggregateEvents(
   signal?: AbortSignal,
 ): AsyncGenerator<AggregateStep> {
   const { filter, now, plan } = query;
-  for (let left = (await areGroupsFaster(db, query)) ? GROUP_ATTEMPTS : 0; left > 0; left -= 1) {
+  const areGroupsFaster = estimateSaving(query, MATCH_COSTS.scanned, await storeStatistics(db)) >= 0;
+  for (let left = areGroupsFaster ? GROUP_ATTEMPTS : 0; left > 0; left -= 1) {
     const aggregation = yield* aggregateGroups(db, query, budget, signal);
     if (aggregation !== undefined) return yield { aggregation };
   }

@@ -1,32 +1,25 @@
 import { isRestricted } from "#core/filter/restrict.ts";
-import { type Facet, type FacetField, type FacetRequest, type SearchQuery } from "#core/store/search.ts";
-import { type FieldSet, fieldSets, severityRange } from "#core/store/summaries.ts";
+import { type Facet, type FacetField, type SearchQuery } from "#core/store/search.ts";
+import { type FieldSet, fieldSets } from "#core/store/summaries.ts";
 import { createParameters, type Parameters } from "#postgres/db/encoding/parameters.ts";
+import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
-import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
-import { findInGroupsIfFaster, isWorthLoading } from "./row-groups/search.ts";
-import { countMatches, type Counts, mostFrequent, tally } from "./row-groups/tally.ts";
+import { estimateSaving, MATCH_COSTS } from "./row-groups/matches/costs.ts";
+import { type FacetQuery, facetsInGroups, type GroupFacet } from "./row-groups/summaries/facets.ts";
+import { areGroupsFaster, SummaryTimeoutError } from "./row-groups/summaries/summarize.ts";
 import { matchedRollups, rollupFilterIfFaster, type RollupQuery } from "../rollups/matches.ts";
 import { estimateEvents } from "./planner/plan.ts";
 import { selectAll, selectNewest } from "./sql.ts";
 import { type StoreStatistics, storeStatistics } from "./planner/statistics.ts";
 
-/** The input of {@link facetEvents}. */
-export interface FacetQuery extends SearchQuery, FacetRequest {
-  /** Up to this many matches are all counted. */
-  readonly candidates: number;
-  /** With more matches, only this many of the newest are counted. At most `candidates`. */
-  readonly sample: number;
-}
-
 /**
  * Returns each field's most frequent values among the matches, ignoring the filter's conditions on that field alone
- * (`withoutField`). Row groups and rollups count every match, however many. Counting in SQL takes one statement, or two
- * if the estimate was on the wrong side of `candidates`.
+ * (`withoutField`). Row groups and rollups count every match, however many, unless the field has too many distinct values.
+ * Counting in SQL takes one statement, or two if the estimate was on the wrong side of `candidates`.
  *
  * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
@@ -36,69 +29,57 @@ export async function facetEvents(
   signal?: AbortSignal,
 ): Promise<readonly Facet[]> {
   const sets = fieldSets(query.filter, query.fields);
-  const statistics = await storeStatistics(db);
-  const wanted = isWorthLoading(query, statistics)
-    ? sets
-    : sets.filter((set) => gainsFromGroups(set, query, statistics));
-  const inGroups = wanted.length > 0 ? await countInGroups(db, wanted, query, signal) : undefined;
-  const rest = inGroups ? sets.filter((set) => !wanted.includes(set)) : sets;
-  const facets = [...(inGroups ?? []), ...(rest.length > 0 ? await countBySql(db, rest, query, signal) : [])];
-  return query.fields.map((field) => facets.find((each) => each.field === field)!);
+  const facets = new Map<FacetField, Facet>();
+  const addBySql = async (isWanted: (field: FacetField) => boolean): Promise<void> => {
+    const wanted = sets
+      .map(({ filter, fields }) => ({ filter, fields: fields.filter(isWanted) }))
+      .filter(({ fields }) => fields.length > 0);
+    if (wanted.length === 0) return;
+    for (const facet of await countBySql(db, wanted, query, signal)) facets.set(facet.field, facet);
+  };
+
+  const inGroups = await countInGroupsIfFaster(db, sets, query, signal);
+  // A restricted reader must get the same result in either way, so it never gets a sample from the row groups.
+  const hidesEvents = isRestricted(query.filter);
+  for (const { facet } of inGroups) if (!(facet.capped && hidesEvents)) facets.set(facet.field, facet);
+  await addBySql((field) => !facets.has(field));
+
+  // SQL does better than a sample from the row groups if the matches are few, or if the newest groups have hardly any. If
+  // it is too slow, the sample stays, so that the other facets are not lost.
+  const poorSamples = inGroups
+    .filter(
+      ({ facet, areMany }) => facet.capped && !hidesEvents && (!areMany || facet.sampleSize! < query.sample),
+    )
+    .map(({ facet }) => facet.field);
+  await addBySql((field) => poorSamples.includes(field)).catch((error: unknown) => {
+    if (!(error instanceof QueryTimeoutError)) throw error;
+  });
+  return query.fields.map((field) => facets.get(field)!);
 }
 
-/** Whether SQL would count only a sample of a set, and row groups may count all of it. */
-function gainsFromGroups(
-  { filter, fields }: FieldSet,
-  { now, candidates }: FacetQuery,
-  statistics: StoreStatistics,
-): boolean {
-  return (
-    !isRestricted(filter) &&
-    estimateEvents({ filter, now }, statistics) > candidates &&
-    fields.some((field) => rollupQueryOf(field, { filter, now }, statistics) === undefined)
-  );
-}
-
-/** Counts every match; undefined if the row groups cannot serve the query. */
-async function countInGroups(
+/** Returns no facets if the groups are too many to read in time, because SQL can still count a sample. */
+async function countInGroupsIfFaster(
   db: Database,
   sets: readonly FieldSet[],
-  { filter, now, values, candidates }: FacetQuery,
+  query: FacetQuery,
   signal: AbortSignal | undefined,
-): Promise<readonly Facet[] | undefined> {
-  const found = await findInGroupsIfFaster(db, { sets, now }, signal);
-  if (found === undefined) return undefined;
-  // Whether row groups are used depends on everyone's events, so a tenant must get the same sample as without them.
-  if (isRestricted(filter) && found.some((each) => countMatches(each) > candidates)) return undefined;
-  const facets: Facet[] = [];
-  for (const [set, { fields }] of sets.entries()) {
-    for (const field of fields) {
-      const partsOf = TO_FACET_VALUES[field];
-      const counts = await tally(found[set]!, field, partsOf ? undefined : values, signal);
-      const compare = field === "severity" ? (a: string, b: string) => Number(a) - Number(b) : undefined;
-      const top = mostFrequent(partsOf ? await sumBy(counts, partsOf, signal) : counts, values, compare);
-      facets.push({ field, values: top, capped: false });
-    }
-  }
-  return facets;
-}
-
-/** The facet values that a column's value counts for, where they differ. */
-const TO_FACET_VALUES: Readonly<Record<string, (value: string) => Iterable<string>>> = {
-  tags: (tags) => new Set(tags.split(",")),
-  severity: (severity) => [String(severityRange(Number(severity)))],
-};
-
-async function sumBy(
-  counts: Counts,
-  partsOf: (value: string) => Iterable<string>,
-  signal: AbortSignal | undefined,
-): Promise<Counts> {
-  const sums = new Map<string, number>();
-  await forEachInTurns(counts, signal, ([value, count]) => {
-    for (const part of partsOf(value)) sums.set(part, (sums.get(part) ?? 0) + count);
+): Promise<readonly GroupFacet[]> {
+  const { now, candidates } = query;
+  const statistics = await storeStatistics(db);
+  // SQL would only sample so many matches, so the row groups are worth it even if they are slower.
+  const areMany = ({ filter }: FieldSet): boolean => estimateEvents({ filter, now }, statistics) > candidates;
+  const wanted = sets.filter((set) => {
+    const saving = estimateSaving({ filter: set.filter, now }, MATCH_COSTS.counted, statistics);
+    return saving > 0 || (saving > -Infinity && areMany(set));
   });
-  return sums;
+  if (!wanted.some((set) => areMany(set) || areGroupsFaster({ filter: set.filter, now }, statistics)))
+    return [];
+  try {
+    return await facetsInGroups(db, wanted, query, signal);
+  } catch (error) {
+    if (error instanceof SummaryTimeoutError) return [];
+    throw error;
+  }
 }
 
 async function countBySql(

@@ -1,16 +1,15 @@
 import { type Histogram, MAX_BUCKETS, type SearchQuery } from "#core/store/search.ts";
-import { intervalFor, INTERVALS, toHistogram } from "#core/store/summaries.ts";
+import { INTERVALS, toHistogram } from "#core/store/summaries.ts";
 import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
-import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
 import { histogramFromRollups, type HistogramRow } from "../rollups/histogram.ts";
 import { rollupFilterIfFaster } from "../rollups/matches.ts";
-import { findInGroupsIfFaster, type GroupMatches, isWorthLoading } from "./row-groups/search.ts";
-import { countMatches } from "./row-groups/tally.ts";
+import { HistogramSummary } from "./row-groups/summaries/histogram.ts";
+import { areGroupsFaster, countInGroups, summarizeGroups } from "./row-groups/summaries/summarize.ts";
 import { selectAll } from "./sql.ts";
 import { storeStatistics } from "./planner/statistics.ts";
 
@@ -25,15 +24,13 @@ export async function countEvents(
   signal?: AbortSignal,
 ): Promise<number> {
   const statistics = await storeStatistics(db);
-  if (
-    rollupFilterIfFaster({ filter, now }, statistics) === undefined &&
-    isWorthLoading({ filter, now }, statistics)
-  ) {
-    const [found] = (await findInGroupsIfFaster(db, { sets: [{ filter, fields: [] }], now }, signal)) ?? [];
-    if (found !== undefined) return Math.min(countMatches(found), limit);
+  const query = { filter, now, limit };
+  if (rollupFilterIfFaster(query, statistics) === undefined && areGroupsFaster(query, statistics)) {
+    const counted = await countInGroups(db, query, signal);
+    if (counted !== undefined) return counted;
   }
   const parameters = createParameters();
-  const count = compileCount({ filter, now, limit }, statistics, parameters);
+  const count = compileCount(query, statistics, parameters);
   const [row] = await read<{ count: number }>(
     db,
     parameters.statement(`select (${count})::int as count`),
@@ -64,10 +61,16 @@ export async function histogramEvents(
   signal?: AbortSignal,
 ): Promise<Histogram | undefined> {
   const scale = { intervals: INTERVALS, maxBuckets: MAX_BUCKETS };
-  const rows =
-    (await histogramFromRollups(db, request, scale, signal)) ??
-    (await countInGroups(db, request, signal)) ??
-    (await countByInterval(db, request, signal));
+  const fromRollups = await histogramFromRollups(db, request, scale, signal);
+  if (fromRollups !== undefined) return histogramOfRows(fromRollups);
+  if (areGroupsFaster(request, await storeStatistics(db))) {
+    const summary = new HistogramSummary();
+    if (await summarizeGroups(db, request, summary, signal)) return summary.toHistogram();
+  }
+  return histogramOfRows(await countByInterval(db, request, signal));
+}
+
+function histogramOfRows(rows: readonly HistogramRow[]): Histogram | undefined {
   const [first, last] = [rows[0], rows.at(-1)];
   if (first === undefined || last === undefined) return undefined;
   return toHistogram(
@@ -78,68 +81,6 @@ export async function histogramEvents(
       count: Number(count),
     })),
   );
-}
-
-/** Returns undefined if the row groups cannot serve the query. */
-async function countInGroups(
-  db: Database,
-  { filter, now }: SearchQuery,
-  signal: AbortSignal | undefined,
-): Promise<readonly HistogramRow[] | undefined> {
-  const query = { sets: [{ filter, fields: ["severity"] }], now } as const;
-  const [found] = (await findInGroupsIfFaster(db, query, signal)) ?? [];
-  if (found === undefined) return undefined;
-  let [first, last] = [Infinity, -Infinity];
-  await forEachInTurns(found, signal, (matches) => {
-    const [min, max] = secondsOf(matches);
-    [first, last] = [Math.min(first, min), Math.max(last, max)];
-  });
-  if (first > last) return [];
-  const interval = intervalFor(first, last);
-  const start = Math.floor(first / interval);
-  const counts = new Int32Array(MAX_BUCKETS * 7);
-  await forEachInTurns(found, signal, (matches) => addToBuckets(counts, matches, interval, start));
-  return [...counts.entries()]
-    .filter(([, count]) => count > 0)
-    .map(([index, count]) => ({
-      interval: String(interval),
-      bucket: String(start + Math.floor(index / 7)),
-      severity: index % 7 === 0 ? null : (index % 7) * 4 - 3,
-      count: String(count),
-    }));
-}
-
-/** The first and last second of a group's matches. This and the next use plain loops, because they visit every match. */
-function secondsOf({ group: { day, times }, rows }: GroupMatches): readonly [number, number] {
-  const { length } = rows;
-  let min = Infinity;
-  let max = -Infinity;
-  for (let at = 0; at < length; at += 1) {
-    const time = times[rows[at]!]!;
-    if (time < min) min = time;
-    if (time > max) max = time;
-  }
-  const midnight = Number(day / 1_000_000n);
-  return [midnight + Math.floor(min / 1e6), midnight + Math.floor(max / 1e6)];
-}
-
-/** @param counts Seven counters for each bucket from `start`: no severity, and the six severity ranges. */
-function addToBuckets(
-  counts: Int32Array,
-  { group, rows }: GroupMatches,
-  interval: number,
-  start: number,
-): void {
-  const { times } = group;
-  const { codes } = group.columns.get("severity")!;
-  const { length } = rows;
-  // An interval divides a day or is a whole number of days, so the day and the time of day can be rounded separately.
-  const midnight = Math.floor(Number(group.day / 1_000_000n) / interval) - start;
-  const micros = interval * 1e6;
-  for (let at = 0; at < length; at += 1) {
-    const row = rows[at]!;
-    counts[((midnight + Math.floor(times[row]! / micros)) | 0) * 7 + ((codes[row]! + 3) >> 2)]! += 1;
-  }
 }
 
 async function countByInterval(

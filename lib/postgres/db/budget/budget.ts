@@ -125,6 +125,7 @@ function openServer(
         countConnections: () => allocator.count(borrower),
         wouldConnect: () => allocator.wouldConnect(borrower),
         connectTimeoutMs: borrower.connectTimeoutMs,
+        statementTimeoutMs: borrower.statementTimeoutMs,
         loginMs,
         refusal: allocator.refusal,
         ...(options.tracer && { startSpan: spansOf(options.tracer, main.url) }),

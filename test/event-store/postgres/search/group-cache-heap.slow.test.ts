@@ -7,7 +7,7 @@ import { fingerprintsOf } from "#core/aggregate/values/fingerprint.ts";
 import { decimalOf } from "#core/filter/decimal.ts";
 import { GroupCache } from "#event-store/postgres/search/row-groups/cache.ts";
 import { bytesOf, createColumn, encodeColumn } from "#event-store/postgres/search/row-groups/columns.ts";
-import { type Part } from "#event-store/postgres/search/row-groups/filter.ts";
+import { type Part } from "#event-store/postgres/search/row-groups/group.ts";
 import { type Cell, encodeCells, UNKNOWN } from "#event-store/postgres/search/row-groups/payloads/column.ts";
 
 setFlagsFromString("--expose-gc");

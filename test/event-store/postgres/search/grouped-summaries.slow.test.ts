@@ -2,22 +2,19 @@ import { beforeAll, expect, test } from "vitest";
 
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
-import { type Field, type Filter } from "#core/filter/tree.ts";
-import { withoutField } from "#core/filter/without-field.ts";
 import { type FacetField } from "#core/store/search.ts";
 import { facetEvents } from "#event-store/postgres/search/facets.ts";
 import { addPrefilters } from "#event-store/postgres/search/planner/prefiltered-windows.ts";
 import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
-import { compileFilter } from "#postgres/filter/compile.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
-import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { countEvents, histogramEvents } from "#event-store/postgres/search/summaries.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
 import { openDatabase, sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";
 import { claim, store } from "../rollups/fixture.ts";
+import { countInSql, facetsInSql, histogramInSql } from "./plain-summaries.ts";
 
-// For many events in a short range, facets, histogram and total come from row groups, which count every event without
+// For many events, facets, histogram and total come from row groups, which count every event without
 // reading its row.
 
 const suite = useDatabase();
@@ -48,40 +45,6 @@ beforeAll(async () => {
   while ((await groupRows(suite.db, { extensions: ["tenant"] }))!.lag > 0) continue;
 });
 
-/** Runs a query over the matching rows directly in PostgreSQL. */
-async function select(what: string, filter: Filter | undefined): Promise<readonly object[]> {
-  const parameters = createParameters();
-  const matches = filter === undefined ? "true" : compileFilter(filter, { parameters, now: NOW });
-  const { rows } = await suite.db.pool.query<object>(
-    `with found as (select * from events.event where ${matches}) ${what}`,
-    [...parameters.values],
-  );
-  return rows;
-}
-
-const VALUES: Readonly<Record<string, string>> = {
-  severity: "(severity - 1) / 4 * 4 + 1",
-  "ext.tenant": `(extensions ->> 'tenant') collate "C"`,
-};
-
-function countValues(text: string, field: FacetField): Promise<readonly object[]> {
-  const own = (
-    field === "severity" || field === "tags"
-      ? { kind: field }
-      : field.startsWith("ext.")
-        ? { kind: "extension", name: field.slice(4) }
-        : { kind: "string", name: field }
-  ) as Field;
-  const values =
-    field === "tags"
-      ? "lateral (select distinct unnest(tags) as each) as one"
-      : `lateral (select ${VALUES[field] ?? field} as each) as one`;
-  return select(
-    `select each::text as value, count(*)::int as count from found, ${values} where each is not null group by each order by count desc, each limit 20`,
-    withoutField(filterOf(text), own),
-  );
-}
-
 test.each([
   "time >= now-1d",
   "type = t.1 time >= now-1d",
@@ -98,35 +61,9 @@ test.each([
     sample: 10,
     values: 20,
   });
-  const expected = FIELDS.map(async (field) => ({
-    field,
-    values: await countValues(text, field),
-    capped: false,
-  }));
-  expect(facets).toEqual(await Promise.all(expected));
-  const histogram = (await histogramEvents(db, query))!;
-  const bySeverity = histogram.buckets.flatMap(({ start, bySeverity: counts }) =>
-    Array.from(counts, ([severity, count]) => ({ start: String(start), severity: severity ?? null, count })),
-  );
-  const interval = `interval '${histogram.interval} seconds'`;
-  expect(
-    bySeverity.toSorted(
-      (a, b) => Number(BigInt(a.start) - BigInt(b.start)) || (a.severity ?? 0) - (b.severity ?? 0),
-    ),
-  ).toEqual(
-    await select(
-      `select (extract(epoch from date_bin(${interval}, occurred_at, '1970-01-01Z')) * 1000000)::int8::text as start,
-        (severity - 1) / 4 * 4 + 1 as severity, count(*)::int as count from found group by 1, 2 order by 1, coalesce((severity - 1) / 4 * 4 + 1, 0)`,
-      query.filter,
-    ),
-  );
-  const [{ count } = { count: 0 }] = (await select(
-    "select count(*)::int as count from found",
-    query.filter,
-  )) as {
-    count: number;
-  }[];
-  expect(await countEvents(db, { ...query, limit: 100_000 })).toBe(count);
+  expect(facets).toEqual(await facetsInSql(suite.db, query, FIELDS));
+  expect(await histogramEvents(db, query)).toEqual(await histogramInSql(suite.db, query));
+  expect(await countEvents(db, { ...query, limit: 100_000 })).toBe(await countInSql(suite.db, query));
   expect(await countEvents(db, { ...query, limit: 11 })).toBe(11);
   // Only the few ungrouped rows were read from the event table.
   for (const statement of db.statements) expect(statement.text).toMatch(/row_group|rollup_era/);
@@ -137,9 +74,9 @@ test("a tenant's summaries count only what it sees, and its facets are capped as
   const query = { filter: restrictFilter(filterOf("time >= now-1d"), visibility), now: NOW };
   const same = "ext.tenant = x0 (type = t.1 OR type = t.2) time >= now-1d";
   const [db, facet] = [recordStatements(suite.db), { fields: ["source"], sample: 10, values: 20 } as const];
-  expect(await facetEvents(db, { ...query, ...facet, candidates: EVENTS })).toEqual([
-    { field: "source", values: await countValues(same, "source"), capped: false },
-  ]);
+  expect(await facetEvents(db, { ...query, ...facet, candidates: EVENTS })).toEqual(
+    await facetsInSql(suite.db, { filter: filterOf(same), now: NOW }, ["source"]),
+  );
   for (const statement of db.statements) expect(statement.text).toMatch(/row_group|rollup_era/);
   expect(await facetEvents(db, { ...query, ...facet, candidates: 100 })).toMatchObject([{ capped: true }]);
 });
@@ -164,16 +101,9 @@ test("among half a million events, facets are exact instead of sampled, but a te
     update pg_class set reltuples = 500000 where oid = (select tableoid from events.event limit 1)`);
   await using db = openDatabase(suite.url);
   const request = { now: NOW, fields: FIELDS, candidates: 100, sample: 10, values: 20 };
-  // With the second, the type's facet comes from rollups.
   for (const text of ["tags:b time >= now-3d", "type = t.1 time >= now-3d"]) {
-    const expected = FIELDS.map(async (field) => ({
-      field,
-      values: await countValues(text, field),
-      capped: false,
-    }));
-    expect(await facetEvents(db, { ...request, filter: filterOf(text) })).toEqual(
-      await Promise.all(expected),
-    );
+    const query = { ...request, filter: filterOf(text) };
+    expect(await facetEvents(db, query)).toEqual(await facetsInSql(db, query, FIELDS));
   }
   const filter = restrictFilter(filterOf("time >= now-3d"), { tenant: "x0", publicTypes: new Set(["t.1"]) });
   expect((await facetEvents(db, { ...request, filter })).map(({ capped }) => capped)).toEqual(

@@ -23,8 +23,6 @@ import { loadGroups } from "#event-store/postgres/search/row-groups/load.ts";
 import { mergeSmallGroups } from "#event-store/postgres/search/row-groups/merge.ts";
 import { backfillPayloads } from "#event-store/postgres/search/row-groups/payloads/backfill.ts";
 import { MAX_EVENT_ELEMENTS } from "#event-store/postgres/search/row-groups/payloads/list-column.ts";
-import { findInGroups } from "#event-store/postgres/search/row-groups/search.ts";
-import { countMatches } from "#event-store/postgres/search/row-groups/tally.ts";
 import { exportEvents } from "#event-store/postgres/search/search.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
@@ -38,6 +36,7 @@ import { recordStatements } from "../../../support/recorded-statements.ts";
 import { hasHistory } from "../../../support/repository.ts";
 import { createRandom } from "../../../support/random.ts";
 import { claim, fill, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
+import { countInColumns } from "./column-counts.ts";
 import { aggregateInSql, type SqlRequest, type SqlTotals } from "./plain-sql.ts";
 
 const DAY_MS = 86_400_000;
@@ -249,6 +248,8 @@ const QUESTIONS: readonly Parameters<typeof queryOf>[] = [
     "data.a.b:* number(data.v) >= 1",
     { groupBy: ["data.a", "ext.n"], sum: "data.__proto__.v", min: 'data."a.b"' },
   ],
+  ["data.cents <= -0.015", { groupBy: ["5m", "day"], sum: "data.cents", timeZone: "Asia/Kathmandu" }],
+  ["data.tiny >= 1e-9 data.wide < 0", { groupBy: ["hour", "data.lines[*].sku"] }],
   ["", { groupBy: ["data.k", "day"], sum: "data.rare", max: "data.none", latest: true }, ACME],
   ["", { groupBy: ["15m"], percentileOf: "ext.n", distinct: "ext.tenant", orderBy: "p95", limit: 9 }],
   ["", { groupBy: ["week"], percentileOf: "data.a.b", distinct: "data.a.b", latest: true }, ACME],
@@ -521,7 +522,7 @@ test("an ungrouped event that is erased after it was listed does not mix two sta
   const range = { from: -Infinity, before: Infinity };
   const { groups } = (await listGroups(db, { range, maxUngrouped: 10 }, undefined))!;
   await erase({ db, store: createEventStore(db) }, [events[3]!], NOW);
-  const batches = loadGroups(db, groups, { parts: ["type"], needsTimes: () => true, signal: undefined });
+  const batches = loadGroups(db, groups, () => ({ parts: ["type"], times: "exact" }), undefined);
   expect((await Array.fromAsync(batches)).flat().map(({ group }) => group)).toEqual([undefined]);
 });
 
@@ -546,10 +547,8 @@ test("a worker does not try forever to add columns where too many events share a
   );
   await db.pool.query("update consumer.checkpoint set next_offset = 33000, high_water = 33000");
   await groupAll(db);
-  const count = async (text: string) => {
-    const found = await findInGroups(db, { sets: [{ filter: filterOf(text), fields: [] }], now: NOW });
-    return found && countMatches(found[0]!);
-  };
+  const count = async (text: string) =>
+    (await countInColumns(db, { filter: filterOf(text), now: NOW }))?.total;
   await dropLists(db, "events < 8192");
   await backfillAll(db);
   // The payload columns that such a group has are kept.
@@ -719,13 +718,8 @@ test("one tenant's many paths and long values cause scans, and only of the event
   expect(await scannedFor(db, "", { sum: "data.late" }, ACME)).toBe(5);
   expect(await scannedFor(db, "", { sum: "data.byId.p299", max: "data.p4999" })).toBe(7);
 
-  const total = async (...question: Parameters<typeof queryOf>) => {
-    const found = await findInGroups(db, {
-      sets: [{ filter: queryOf(...question).filter, fields: [] }],
-      now: NOW,
-    });
-    return found && countMatches(found[0]!);
-  };
+  const total = async (...question: Parameters<typeof queryOf>) =>
+    (await countInColumns(db, queryOf(...question)))?.total;
   expect(await total("data.v >= 90", {})).toBe(10);
   expect(await total("data.k = c", {}, ACME)).toBe(98);
   expect([await total("data.k = x*", {}), await total("data.late = 1", {})]).toEqual([undefined, undefined]);
@@ -829,8 +823,7 @@ test("a full cache keeps some of its groups, and the answers stay the same", asy
   cacheOf(db).resize(cacheOf(db).bytes / 2);
   expect(cacheOf(db).groups.size).toSatisfy((size: number) => size > 0 && size < 300);
   expect(await scannedFor(db, ...question)).toBe(0);
-  const sets = [{ filter: filterOf("type = t3 data.v >= 1"), fields: [] }];
-  expect(countMatches((await findInGroups(db, { sets, now: NOW }))![0]!)).toBe(42);
+  expect((await countInColumns(db, { filter: filterOf("type = t3 data.v >= 1"), now: NOW }))?.total).toBe(42);
   expect(cacheOf(db).bytes).toBeLessThanOrEqual(cacheOf(db).maxBytes);
 });
 

@@ -13,9 +13,7 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { findInGroups } from "#event-store/postgres/search/row-groups/search.ts";
-import { countMatches, tally } from "#event-store/postgres/search/row-groups/tally.ts";
-import { type ColumnName } from "#event-store/postgres/search/row-groups/filter.ts";
+import { type ColumnName } from "#event-store/postgres/search/row-groups/group.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
 import { filters, storedEvents } from "../../../support/event-store/filter-cases.ts";
@@ -24,6 +22,7 @@ import { erase } from "../../../support/event-store/fixture.ts";
 import { openDatabase, useDatabase } from "../../../support/postgres/fixture.ts";
 import { claim, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
 import { expire } from "../../../support/persist.ts";
+import { countInColumns } from "./column-counts.ts";
 
 const suite = useDatabase();
 const EVENTS = 300;
@@ -92,13 +91,13 @@ test("row groups plus ungrouped rows give exactly the events that a filter match
   let [supported, some] = [0, 0];
   await fc.assert(
     fc.property(fc.option(filters, { nil: undefined, freq: 20 }), async (filter) => {
-      const [found] = (await findInGroups(suite.db, { sets: [{ filter, fields: COLUMNS }], now: NOW })) ?? [];
+      const found = await countInColumns(suite.db, { filter, now: NOW }, COLUMNS);
       if (found === undefined) return;
       const counts = expected(filter);
-      expect(await Promise.all(COLUMNS.map((name) => tally(found, name)))).toEqual(counts);
+      expect(found.counts).toEqual(counts);
       const matches = createEvaluator(filter);
       const total = stored.filter((each) => matches(each, NOW)).length;
-      expect(countMatches(found)).toBe(total);
+      expect(found.total).toBe(total);
       supported += 1;
       if (total > 0 && total < stored.length) some += 1;
     }),
@@ -112,8 +111,7 @@ const GROUPING = { extensions: ["tenant"], minOffsets: 1 };
 
 /** The number of matches in row groups and ungrouped rows; undefined if the groups cannot serve the filter. */
 async function total(db: Database, text = ""): Promise<number | undefined> {
-  const found = await findInGroups(db, { sets: [{ filter: filterOf(text), fields: [] }], now: Date.now() });
-  return found && countMatches(found[0]!);
+  return (await countInColumns(db, { filter: filterOf(text), now: Date.now() }))?.total;
 }
 
 async function countRows(db: Database): Promise<number> {
@@ -270,8 +268,8 @@ test("many groups are loaded in batches and cached, and concurrent queries share
   await groupRows(db, GROUPING);
   const recorded = recordStatements(db);
   const subjectsOf = async (type: number): Promise<ReadonlyMap<string, number>> => {
-    const sets = [{ filter: filterOf(`type = t.${type}`), fields: ["subject"] }] as const;
-    return tally((await findInGroups(recorded, { sets, now: NOW }))![0]!, "subject");
+    const query = { filter: filterOf(`type = t.${type}`), now: NOW };
+    return (await countInColumns(recorded, query, ["subject"]))!.counts[0]!;
   };
   const types = [0, 1, 2];
   expect(await Promise.all(types.map(subjectsOf))).toEqual(

@@ -65,7 +65,7 @@ test("with the times that row groups give for part of a subject, a search finds 
   );
   for (const [index, group] of groups.entries())
     for (const db of pools.slice(1 + (index % 2)))
-      await loadGroups(db, [group], { parts: ["subject"], needsTimes: () => true, signal: undefined }).next();
+      await loadGroups(db, [group], () => ({ parts: ["subject"], times: "exact" }), undefined).next();
   const seen = { matches: 0, complete: 0, withRest: 0 };
   const cases = fc.record({
     runs: fc.oneof(

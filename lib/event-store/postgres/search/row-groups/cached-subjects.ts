@@ -2,11 +2,10 @@ import { createGlob } from "#core/filter/strings.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { forEachInTurns } from "#runtime/in-turns.ts";
 
-import { codeRanges } from "./dictionary.ts";
-import { cacheOf } from "./cache.ts";
-import { hasPart, hasTimes, millisIn } from "./filter.ts";
+import { codeRanges, ENTRY_BYTES } from "./dictionary.ts";
+import { cacheOf, MAX_CACHE_BYTES } from "./cache.ts";
+import { type Codes, hasPart, hasTimes, millisIn } from "./group.ts";
 import { loadGroups } from "./load.ts";
-import { MAX_BYTES, MAX_GROUPED } from "./search.ts";
 
 /** A row group, with the stored size of its subjects. */
 interface SizedGroup extends Readonly<Record<"events" | "bytes", number>> {
@@ -17,6 +16,10 @@ interface SizedGroup extends Readonly<Record<"events" | "bytes", number>> {
 const MAX_VALUES_PER_EVENT = 10;
 /** If more subjects contain the text, the first few groups fill a page. */
 const MAX_CANDIDATES = 5_000;
+/** A search caches subjects and times up to this much memory. */
+const MAX_CACHED_BYTES = MAX_CACHE_BYTES / 2;
+/** The memory of an event's time and code, and of its subject's entry in the dictionary if no other event has it. */
+const EVENT_BYTES = 12 + ENTRY_BYTES;
 
 /**
  * Searches the groups whose subjects are cached for a glob, in order, until it has over `limit` matches. Returns the times
@@ -60,28 +63,23 @@ export async function findInCache(
 }
 
 /** The rows whose code has the result 1. Few do, so this is faster than the branch-free `filterByCode`. */
-function rowsWith(results: Int8Array, codes: Int32Array): readonly number[] {
+function rowsWith(results: Int8Array, codes: Codes): readonly number[] {
   const rows: number[] = [];
   const { length } = codes;
   for (let row = 0; row < length; row += 1) if (results[codes[row]!] === 1) rows.push(row);
   return rows;
 }
 
-/** Starts to cache the subjects of the first of these groups, as many as one query may load, unless an earlier call is still at work. */
+/** Starts to cache the subjects of the first of these groups, as many as fit, unless an earlier call is still at work. */
 export function cacheSubjects(db: Database, groups: readonly SizedGroup[]): void {
   const cache = cacheOf(db);
   if (cache.isLoading) return;
-  let [events, bytes] = [0, 0];
+  let bytes = 0;
   const first = groups.filter(
-    (group) => (events += group.events) <= MAX_GROUPED && (bytes += group.bytes) <= MAX_BYTES,
+    (group) => (bytes += group.bytes + group.events * EVENT_BYTES) <= MAX_CACHED_BYTES,
   );
   async function load(): Promise<void> {
-    const batches = loadGroups(db, first, {
-      parts: ["subject"],
-      needsTimes: () => true,
-      cache,
-      signal: undefined,
-    });
+    const batches = loadGroups(db, first, () => ({ parts: ["subject"], times: "exact" }), undefined);
     while (!(await batches.next()).done) continue;
   }
   cache.isLoading = true;

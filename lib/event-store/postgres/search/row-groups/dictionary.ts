@@ -6,6 +6,9 @@ import { FINGERPRINT_BYTES } from "#core/aggregate/values/fingerprint.ts";
 /** Unknown to producers, so that they cannot choose values that collide. */
 const SEED = randomInt(2 ** 31);
 
+/** About the memory that a value takes in a dictionary besides its text, if the hash table is as full as it gets. */
+export const ENTRY_BYTES: number = 16 + FINGERPRINT_BYTES;
+
 /**
  * The distinct values of a column, with codes from 1. It only grows. The values are UTF-8 in one buffer, because a
  * million strings in a Map would take three times the memory, and the garbage collector would visit each.

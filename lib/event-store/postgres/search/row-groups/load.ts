@@ -3,12 +3,13 @@ import { type Database } from "#postgres/db/pool.ts";
 import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { type CachedGroup, cacheOf, type GroupCache, MAX_CACHE_BYTES } from "./cache.ts";
-import { hasTimes, type Part, partsOf, type RowGroup } from "./filter.ts";
+import { hasTimes, type Part, partsOf, type RowGroup } from "./group.ts";
 import { type ListedGroup } from "./list.ts";
 import { MAX_EVENT_ELEMENTS } from "./payloads/list-column.ts";
 import { isListName } from "./payloads/names.ts";
 import { readStoredParts, type SerializedGroup } from "./stored-parts.ts";
 import { readTemporaryParts, type TemporaryGroup } from "./temporary-groups.ts";
+import { type TimePrecision } from "./times.ts";
 
 // A query holds one batch of groups at a time, so its memory does not depend on how many groups it reads, or on whether
 // they stay in the cache. Decoded values can take ten times their stored size, so one statement may give several batches.
@@ -23,13 +24,10 @@ const BATCH_BYTES = MAX_CACHE_BYTES / 16;
 /** A group that a statement has listed. */
 type GroupToLoad = Pick<ListedGroup, "id" | "events" | "temporary">;
 
-/** What to load of each group. */
-export interface LoadOptions<T> {
+/** What to load of a group. */
+export interface Wanted {
   readonly parts: readonly Part[];
-  readonly needsTimes: (listed: T) => boolean;
-  /** Pass a cache if all groups must share its dictionaries. Otherwise only the groups of one batch do. */
-  readonly cache?: GroupCache | undefined;
-  readonly signal: AbortSignal | undefined;
+  readonly times: TimePrecision;
 }
 
 /** A listed group, with those of the wanted parts that it stores. */
@@ -39,30 +37,35 @@ export interface Loaded<T> {
   readonly group: RowGroup | undefined;
 }
 
-/** Yields groups in batches, in the given order. It reads and caches what the cache lacks. */
+/**
+ * Yields groups in batches, in the given order. It reads and caches what the cache lacks. Only the groups of one batch are
+ * sure to share their dictionaries.
+ */
 export async function* loadGroups<T extends GroupToLoad>(
   db: Database,
   groups: readonly T[],
-  options: LoadOptions<T>,
+  wantedOf: (listed: T) => Wanted,
+  signal: AbortSignal | undefined,
 ): AsyncGenerator<readonly Loaded<T>[]> {
   let start = 0;
   while (start < groups.length) {
-    const cache = options.cache ?? cacheOf(db);
-    const pending = takeForStatement(groups.slice(start, start + MAX_GROUPS), cache, options.parts);
+    const cache = cacheOf(db);
+    const pending = takeForStatement(groups.slice(start, start + MAX_GROUPS), cache, wantedOf);
     start += pending.length;
-    const areAllCached = pending.every(({ listed, cached }) => isComplete(listed, cached, options));
+    const areAllCached = pending.every(({ cached, wanted }) => isComplete(cached, wanted));
     if (areAllCached) {
       yield pending.map(({ listed, cached }) => ({ listed, group: cached }));
       continue;
     }
-    await readMissing(db, pending, options);
-    while (pending.length > 0) yield await decodeBatch(pending, cache, options);
+    await readMissing(db, pending, signal);
+    while (pending.length > 0) yield await decodeBatch(pending, cache);
   }
 }
 
 /** A group on its way to a batch. It refers to the cached group, so that an eviction meanwhile loses no part. */
 interface Pending<T> {
   readonly listed: T;
+  readonly wanted: Wanted;
   readonly cached: CachedGroup | undefined;
   serialized?: SerializedGroup | undefined;
 }
@@ -74,14 +77,16 @@ interface Pending<T> {
 function takeForStatement<T extends GroupToLoad>(
   groups: readonly T[],
   cache: GroupCache,
-  parts: readonly Part[],
+  wantedOf: (listed: T) => Wanted,
 ): Pending<T>[] {
   const taken: Pending<T>[] = [];
   let values = 0;
   let cachedBytes = 0;
   for (const listed of groups) {
     const cached = cache.groups.get(listed.id);
-    taken.push({ listed, cached });
+    const wanted = wantedOf(listed);
+    const { parts } = wanted;
+    taken.push({ listed, wanted, cached });
     const unreadLists = parts.filter((part) => isListName(part) && !isLoaded(cached, part)).length;
     // Only the column itself says how many elements it has, so this is the most that it can have.
     const elements = Math.min(listed.events * MAX_EVENT_ELEMENTS, MAX_ELEMENTS);
@@ -96,46 +101,50 @@ function takeForStatement<T extends GroupToLoad>(
 async function readMissing<T extends GroupToLoad>(
   db: Database,
   pending: readonly Pending<T>[],
-  options: LoadOptions<T>,
+  signal: AbortSignal | undefined,
 ): Promise<void> {
-  const incomplete = pending.filter(({ listed, cached }) => !isComplete(listed, cached, options));
+  const incomplete = pending.filter(({ cached, wanted }) => !isComplete(cached, wanted));
   const stored = incomplete.filter(({ listed }) => listed.temporary === undefined);
   const temporary = incomplete.filter(({ listed }) => listed.temporary !== undefined);
-  const partsMissingIn = (some: readonly Pending<T>[]): readonly Part[] =>
-    options.parts.filter((part) => some.some(({ cached }) => !isLoaded(cached, part)));
-  const timed = stored.filter(({ listed, cached }) => options.needsTimes(listed) && !hasTimes(cached));
-  const wanted = {
+  const partsMissingIn = (some: readonly Pending<T>[]): readonly Part[] => {
+    const missing = some.flatMap(({ cached, wanted }) =>
+      wanted.parts.filter((part) => !isLoaded(cached, part)),
+    );
+    return [...new Set(missing)];
+  };
+  const timed = stored.filter(({ cached, wanted }) => !hasPrecision(cached, wanted.times));
+  const toRead = {
     ids: stored.map(({ listed }) => listed.id),
     timed: timed.map(({ listed }) => listed.id),
     parts: partsMissingIn(stored),
   };
   const temporaryGroups = temporary.map(({ listed }) => listed as TemporaryGroup);
   const found = [
-    ...(await readStoredParts(db, wanted, options.signal)),
-    ...(await readTemporaryParts(db, temporaryGroups, partsMissingIn(temporary), options.signal)),
+    ...(await readStoredParts(db, toRead, signal)),
+    ...(await readTemporaryParts(db, temporaryGroups, partsMissingIn(temporary), signal)),
   ];
   const byId = new Map(found.map((group) => [group.id, group]));
   for (const each of incomplete) each.serialized = byId.get(each.listed.id);
 }
 
 /** Removes the groups of one batch from the start of `pending`, and decodes what was read of them. */
-async function decodeBatch<T>(
-  pending: Pending<T>[],
-  cache: GroupCache,
-  options: LoadOptions<T>,
-): Promise<readonly Loaded<T>[]> {
+async function decodeBatch<T>(pending: Pending<T>[], cache: GroupCache): Promise<readonly Loaded<T>[]> {
   const batch: Loaded<T>[] = [];
   function* steps(): Generator<() => void> {
     let bytes = 0;
     while (pending.length > 0 && bytes < BATCH_BYTES) {
-      const { listed, cached, serialized } = pending.shift()!;
+      const { listed, wanted, cached, serialized } = pending.shift()!;
       const group = cached ?? (serialized && cache.addGroup(serialized));
       if (group !== undefined && serialized !== undefined) {
-        if (serialized.times !== undefined) cache.addTimes(group, serialized.times);
+        const { times } = serialized;
+        // A temporary group comes with its times anyway, and they are few.
+        const keepsExactTimes = wanted.times === "exact" || serialized.isTemporary;
+        if (times !== undefined && keepsExactTimes) cache.addTimes(group, times);
+        else if (times !== undefined) cache.addMinutes(group, times);
         // Each part is a step, because decoding one can take several milliseconds.
         for (const [part, stored] of serialized.parts) yield () => cache.addPart(group, part, stored);
       }
-      batch.push({ listed, group: isComplete(listed, group, options) ? group : undefined });
+      batch.push({ listed, group: isComplete(group, wanted) ? group : undefined });
       bytes += group?.bytes ?? 0;
     }
   }
@@ -144,13 +153,12 @@ async function decodeBatch<T>(
   return batch;
 }
 
-function isComplete<T>(
-  listed: T,
-  group: RowGroup | undefined,
-  { parts, needsTimes }: LoadOptions<T>,
-): boolean {
-  if (group === undefined || (needsTimes(listed) && !hasTimes(group))) return false;
-  return parts.every((part) => isLoaded(group, part));
+function isComplete(group: RowGroup | undefined, { parts, times }: Wanted): boolean {
+  return group !== undefined && hasPrecision(group, times) && parts.every((part) => isLoaded(group, part));
+}
+
+function hasPrecision(group: RowGroup | undefined, times: TimePrecision): boolean {
+  return times === "none" || hasTimes(group) || (times === "minutes" && group?.minutes !== undefined);
 }
 
 /** Whether a group has a part, or is known not to store it. */

@@ -44,7 +44,7 @@ function filterByMembership(rows: RowIndexes, others: RowIndexes, areKept: boole
  */
 export function filterByCode(
   rows: RowIndexes,
-  codes: Int32Array,
+  codes: ArrayLike<number>,
   results: Int8Array,
 ): RowIndexes | undefined {
   const { length } = rows;
@@ -59,4 +59,24 @@ export function filterByCode(
     all |= result;
   }
   return all < 0 ? undefined : kept.slice(0, count);
+}
+
+/** Both ends are inclusive. */
+export type NumberRange = Readonly<Record<"min" | "max", number>>;
+
+/** The rows whose number is in a range, which NaN never is. Branch-free too. */
+export function filterByRange(
+  rows: RowIndexes,
+  numbers: ArrayLike<number>,
+  { min, max }: NumberRange,
+): RowIndexes {
+  const { length } = rows;
+  let count = 0;
+  for (let at = 0; at < length; at += 1) {
+    const row = rows[at]!;
+    const number = numbers[row]!;
+    SCRATCH[count] = row;
+    count += +(number >= min) & +(number <= max);
+  }
+  return SCRATCH.slice(0, count);
 }

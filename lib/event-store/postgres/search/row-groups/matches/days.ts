@@ -2,7 +2,7 @@ import { type SearchQuery } from "#core/store/search.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
 import { type TimeRange } from "../../planner/time-range.ts";
-import { type ListedGroup, listGroups, type Listing } from "../list.ts";
+import { type ListedGroup, listGroups, type Listing, type ListQuery } from "../list.ts";
 import { selectDifferingTimes } from "./receive-times.ts";
 
 /**
@@ -11,8 +11,6 @@ import { selectDifferingTimes } from "./receive-times.ts";
  */
 export type Days = Listing;
 
-/** With more ungrouped offsets than this, listing them takes too long. */
-const MAX_UNGROUPED_OFFSETS = 65_536;
 /** Days are taken together up to this many events, so that their columns are still cached when they are read again. */
 const EVENTS_TOGETHER = 262_144;
 const DAY_MS = 86_400_000;
@@ -25,7 +23,7 @@ export function dayNumberOf(millis: number): number {
 /** Lists the newest days of a range, newest first and without gaps. Undefined if the whole range must be scanned. */
 export async function listDays(
   db: Database,
-  query: SearchQuery,
+  query: SearchQuery & Pick<ListQuery, "maxUngrouped">,
   range: TimeRange,
   signal: AbortSignal | undefined,
 ): Promise<readonly Days[] | undefined> {
@@ -33,7 +31,7 @@ export async function listDays(
     db,
     {
       range,
-      maxUngrouped: MAX_UNGROUPED_OFFSETS,
+      maxUngrouped: query.maxUngrouped,
       selectTimes: (parameters) => selectDifferingTimes(query, range, parameters),
     },
     signal,

@@ -4,12 +4,12 @@ import { type Filter } from "#core/filter/tree.ts";
 
 import { withCandidateTimes } from "../../planner/candidate-times.ts";
 import { intersect, merge, overlaps, spanOf, type TimeRange } from "../../planner/time-range.ts";
-import { millisIn, type RowGroup } from "../filter.ts";
+import { millisIn, type RowGroup } from "../group.ts";
 import { type ListedGroup } from "../list.ts";
 import { allRows, filterRows, type RowIndexes } from "../row-indexes.ts";
 import { dayNumberOf, type Days } from "./days.ts";
 
-// Decides which events of some days an aggregation must scan, because the columns cannot answer for them. A row group knows
+// Decides which events of some days a query must scan, because the columns cannot answer for them. A row group knows
 // its events only by their times. So all events at such a time are scanned and are left out of the columns, and each event
 // counts once. For example, with the needed events marked:
 //
@@ -41,6 +41,11 @@ export class ScannedTimes {
   constructor(days: Days) {
     this.#days = days;
     for (const times of Map.groupBy(days.times, dayNumberOf).values()) this.#addTimes(times, days.groups);
+  }
+
+  /** About how many events are needed. It is 0 only if nothing is scanned. */
+  get neededEvents(): number {
+    return this.#neededEvents;
   }
 
   /** Adds the times of one or more rows of a group. */
