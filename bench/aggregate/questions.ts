@@ -94,7 +94,7 @@ export function answerOf({ groups, storingBehind }: AggregateResult): Answer {
 export async function askSql(db: Database, { sql: { key, value, where } }: Question): Promise<Answer> {
   const { rows } = await db.pool.query<{ key: string | null; totals: string }>(`
     select ${key} as key, count(*) || ' ' || trim_scale(coalesce(sum(${value}), 0)) as totals
-    from events.event, jsonb_to_record(convert_from(data, 'UTF8')::jsonb) as payload (amount numeric, currency text, card jsonb, items jsonb)
+    from events.event, jsonb_to_record(convert_from(data, 'UTF8')::jsonb) as payload (amount numeric, currency text, card jsonb, items jsonb, "shipTo" jsonb)
     where ${where} group by 1`);
   return new Map(rows.map((row) => [row.key, row.totals]));
 }

@@ -7,6 +7,7 @@ import { measureArrays, measureLongArrays } from "./arrays.ts";
 import { measureLargest } from "./largest.ts";
 import { measureOpenSearch } from "./opensearch.ts";
 import { measureCold, measureScan, measureSums } from "./queries.ts";
+import { measureRanges } from "./ranges.ts";
 import { measureReceived, measureViewer } from "./readers.ts";
 import { measureStatistics } from "./statistics.ts";
 import { measureUngrouped } from "./ungrouped.ts";
@@ -18,6 +19,7 @@ import { measureIngest, measureStore, ORDERS } from "./writing.ts";
 const DAYS = 7;
 const QUERIES = {
   sums: measureSums,
+  ranges: measureRanges,
   cold: measureCold,
   scan: measureScan,
   viewer: measureViewer,
@@ -46,6 +48,7 @@ export async function run(args: readonly string[]): Promise<void> {
   }
   const parts = choose(values.only, [
     "sums",
+    "ranges",
     "cold",
     "scan",
     "viewer",
