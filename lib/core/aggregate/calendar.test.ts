@@ -6,7 +6,11 @@ test("two times are not in one period if the clock has left their day and return
   // At 00:01, the clocks went back to 23:01.
   const calendar = createCalendar("day", "America/St_Johns");
   const [first, between, last] = ["02:00", "02:30", "03:00"].map((time) => Date.parse(`2005-10-30T${time}Z`));
-  expect([first!, between!, last!].map(calendar.keyOf)).toEqual(["2005-10-29", "2005-10-30", "2005-10-29"]);
+  expect([first!, between!, last!].map((time) => calendar.keyOf(time))).toEqual([
+    "2005-10-29",
+    "2005-10-30",
+    "2005-10-29",
+  ]);
   expect(calendar.isOnePeriod(first!, last!)).toBe(false);
   expect(calendar.isOnePeriod(first!, between! - 1)).toBe(true);
 });

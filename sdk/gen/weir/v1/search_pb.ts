@@ -181,14 +181,16 @@ export type Facet = Message<"weir.v1.Facet"> & {
   values: FacetValue[];
 
   /**
-   * True if the counts do not cover every match. In PostgreSQL, that happens only if more than 50,000 events match.
+   * True if the counts do not cover every match. In PostgreSQL, that happens only if more than 50,000 events match,
+   * or if counting them all has timed out.
    *
    * @generated from field: bool capped = 3;
    */
   capped: boolean;
 
   /**
-   * If only the newest matches were counted, how many: 3,000 in PostgreSQL, and about 5,000 in OpenSearch. Otherwise 0.
+   * If only the newest matches were counted, how many: usually 3,000 or more in PostgreSQL, and about 5,000 in
+   * OpenSearch. Otherwise 0.
    *
    * @generated from field: int32 sample_size = 4;
    */

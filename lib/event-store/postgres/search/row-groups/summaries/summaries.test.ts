@@ -36,9 +36,9 @@ const batches = fc
     return fc.array(fc.array(event, { maxLength: 30 }), { maxLength: 6 });
   });
 
-test("a histogram is exact although it gets only those times that it asks for", () => {
+test("a histogram is exact although it gets only those times that it asks for", async () => {
   const precisions = new Set<string>();
-  fc.assert(
+  await fc.assert(
     fc.property(batches, (all) => {
       const cache = new GroupCache();
       const summary = new HistogramSummary();
