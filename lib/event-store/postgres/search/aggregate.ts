@@ -6,24 +6,33 @@ import {
   type Cursor,
   type CursorsQuery,
   EXPORT_BATCH,
+  type SearchQuery,
 } from "#core/store/search.ts";
 import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
-import { type Budget } from "#runtime/budget.ts";
+import { type Budget, tryWithin } from "#runtime/budget.ts";
 
 import { scanInto } from "../../scan-aggregate.ts";
 import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
+import { estimateRows } from "./planner/estimates.ts";
 import { PAGE_INDEX_PREDICATE } from "./planner/page-index.ts";
+import { estimateEvents } from "./planner/plan.ts";
 import { storeStatistics } from "./planner/statistics.ts";
+import { timeRangeOf } from "./planner/time-range.ts";
 import { aggregateGroups } from "./row-groups/aggregate/aggregate.ts";
-import { estimateSaving, MATCH_COSTS } from "./row-groups/matches/costs.ts";
+import { estimateSaving, fewMatchesAmong, MATCH_COSTS } from "./row-groups/matches/costs.ts";
 import { exportEvents } from "./search.ts";
+import { selectAll } from "./sql.ts";
 
 /** An attempt fails if an erasure replaces a group at the wrong moment, and another is much quicker than a scan. */
 const GROUP_ATTEMPTS = 2;
+/** An estimate below this share of the events may be only the planner's guess for a value without statistics. */
+const MIN_KNOWN_SHARE = 1 / 400;
+/** If the index takes longer than this to find a few matches, a scan would be slow too. */
+const MAX_PROBE_MS = 500;
 
 /** Implements `EventSearch.aggregate`, for a query that has its visibility in its filter. */
 export async function* aggregateEvents(
@@ -33,8 +42,7 @@ export async function* aggregateEvents(
   signal?: AbortSignal,
 ): AsyncGenerator<AggregateStep> {
   const { filter, now, plan } = query;
-  const areGroupsFaster = estimateSaving(query, MATCH_COSTS.scanned, await storeStatistics(db)) >= 0;
-  for (let left = areGroupsFaster ? GROUP_ATTEMPTS : 0; left > 0; left -= 1) {
+  for (let left = (await areGroupsFaster(db, query, signal)) ? GROUP_ATTEMPTS : 0; left > 0; left -= 1) {
     const aggregation = yield* aggregateGroups(db, query, budget, signal);
     if (aggregation !== undefined) return yield { aggregation };
   }
@@ -42,6 +50,26 @@ export async function* aggregateEvents(
   const batches = exportEvents(db, { filter, now, order: "time desc", after: undefined }, budget, signal);
   yield* scanInto(aggregation, batches, signal);
   yield { aggregation };
+}
+
+/** Whether reading the groups of the query's time range should be faster than scanning its matches. */
+async function areGroupsFaster(
+  db: Database,
+  query: SearchQuery,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  const statistics = await storeStatistics(db);
+  if (estimateSaving(query, MATCH_COSTS.scanned, statistics) < 0) return false;
+  const events = estimateRows(timeRangeOf(query.filter, query.now), statistics);
+  if (estimateEvents(query, statistics) >= events * MIN_KNOWN_SHARE) return true;
+  // The statistics cannot tell a rare value from one that hardly occurs, so the index is asked.
+  const few = fewMatchesAmong(events);
+  const parameters = createParameters();
+  const text = `${selectAll("1", query, statistics, parameters)} offset ${parameters.bind(few, "int8")} limit 1`;
+  const beyondFew = await tryWithin(MAX_PROBE_MS, signal, (limited) =>
+    read(db, parameters.statement(text), limited),
+  );
+  return beyondFew === undefined || beyondFew.length > 0;
 }
 
 /** Implements `EventSearch.eventsAt`, for a query that has its visibility in its filter. */

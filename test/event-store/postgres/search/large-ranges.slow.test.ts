@@ -187,3 +187,10 @@ test("an aggregation loads exact times only where a bound is, and minutes only w
   expect(await timesLoadedFor("time >= now-3d", "day")).toEqual({ exact: STEPS, minutes: 0 });
   expect(await timesLoadedFor("time >= now-3d", "hour")).toEqual({ exact: STEPS, minutes: 3 * STEPS });
 });
+
+test("an aggregation of a value that hardly occurs loads no groups, although the planner expects many matches", async () => {
+  expect(await timesLoadedFor("ext.tenant = nobody time >= now-30d", "hour")).toEqual({
+    exact: 0,
+    minutes: 0,
+  });
+});

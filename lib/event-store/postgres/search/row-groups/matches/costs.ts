@@ -11,7 +11,7 @@ import { partsOfFilter } from "./matches.ts";
 // Chooses between reading all groups of a time range and finding the matches with an index. Costs are in µs.
 
 /** Filtering one event in a group. Such columns are small and serve many queries, so they are usually cached. */
-const EVENT_COST = 0.006;
+const EVENT_COST = 0.01;
 /** The same for a filter on the subject or the payload, whose columns may be too large to stay in the cache. */
 const WIDE_EVENT_COST = 0.05;
 
@@ -25,6 +25,11 @@ export const MATCH_COSTS = {
 
 /** PostgreSQL takes this much longer for a match if it must parse the payload. */
 const PAYLOAD_COST = 15;
+
+/** With fewer matches than this, a scan is clearly faster than reading the groups of so many events. */
+export function fewMatchesAmong(events: number): number {
+  return Math.ceil((events * EVENT_COST) / MATCH_COSTS.scanned / 2);
+}
 
 /**
  * The time that row groups should save a query, in µs, without what it takes to list them. It is negative if an index is
