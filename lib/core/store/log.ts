@@ -107,6 +107,21 @@ export function interleave<Event extends { readonly stored: Pick<StoredEvent, "a
   return timed.toSorted((a, b) => a.time - b.time).map(({ event }) => event);
 }
 
+/** Computes the result of {@link StoredLog.offsetsOfNewest} from the last `count` matches of each partition, in any order. */
+export function newestOf(
+  matches: readonly Pick<StoredEvent, "acceptTime" | "position">[],
+  { count, to }: Pick<NewestQuery, "count" | "to">,
+): Newest {
+  // Of events with one accept time, those in lower partitions count as newer.
+  const sorted = matches.toSorted(
+    ({ position: a }, { position: b }) => b.partition - a.partition || Number(a.offset - b.offset),
+  );
+  const oldestFirst = interleave(sorted.map((stored) => ({ stored })));
+  const newest = oldestFirst.toReversed().slice(0, count);
+  const starts = newest.map(({ stored: { position } }) => [position.partition, position.offset] as const);
+  return { offsets: new Map([...to, ...starts]), count: newest.length };
+}
+
 /** The input of {@link StoredLog.offsetsSince}. */
 export interface SinceQuery {
   /** In milliseconds since 1970. */

@@ -9,9 +9,10 @@ import { type Tx } from "#postgres/db/tx.ts";
 
 import { fetchEvents, JOIN, listKeys } from "./fetch.ts";
 import { logFloor, retained } from "./log/floor.ts";
+import { offsetsOfNewest } from "./log/newest.ts";
 import { logProgress } from "./log/positions.ts";
 import { readLog } from "./log/reader.ts";
-import { offsetsOfNewest, offsetsSince } from "./log/seek.ts";
+import { offsetsSince } from "./log/seek.ts";
 import { lockLog } from "./log/segments.ts";
 import { areStored, countStored, listCommitted, seekCommitted } from "./log/stored-offsets.ts";
 import { findAt, findByName, getEvent, timesOf, labelsOf } from "./lookup.ts";

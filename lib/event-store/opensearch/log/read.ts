@@ -6,6 +6,7 @@ import {
   type LogChunk,
   type LogQuery,
   type Newest,
+  newestOf,
   type NewestQuery,
   type SinceQuery,
 } from "#core/store/log.ts";
@@ -115,7 +116,7 @@ export async function offsetsOfNewest(
   const log = await openLog(reader, topic, { from, to }, signal);
   const request = { filter: restrictFilter(filter, visibility), now, order: LAST_OFFSET_FIRST };
   const matches: Hit[] = [];
-  for (const [partition, before] of [...to].toSorted(([a], [b]) => b - a)) {
+  for (const [partition, before] of to) {
     const checkTime = startTimeout(log);
     const within = and(log.inPartition(partition), between("offset", { from: before - lookBack, before }));
     const found: Hit[] = [];
@@ -127,12 +128,8 @@ export async function offsetsOfNewest(
       if (found.push(...step.matches) >= count || step.through === undefined) break;
       checkTime();
     }
-    matches.push(...found.slice(0, count).toReversed());
+    matches.push(...found.slice(0, count));
   }
-  const ranked = interleave(
-    matches.map((hit) => ({ stored: { acceptTime: hit.acceptTime, position: { ...hit, topic } } })),
-  );
-  const newest = ranked.toReversed().slice(0, count);
-  const starts = newest.map(({ stored: { position } }) => [position.partition, position.offset] as const);
-  return { offsets: new Map([...to, ...starts]), count: newest.length };
+  const events = matches.map((hit) => ({ acceptTime: hit.acceptTime, position: { ...hit, topic } }));
+  return newestOf(events, { count, to });
 }

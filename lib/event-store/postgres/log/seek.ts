@@ -1,12 +1,10 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
-import { type Newest, type NewestQuery, type SinceQuery } from "#core/store/log.ts";
+import { type SinceQuery } from "#core/store/log.ts";
 import { encodeArray, encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
 import { logStartTimes } from "#postgres/log/resets.ts";
-import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 
-import { compileFilter } from "#postgres/filter/compile.ts";
 import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 
 // A binary search over the offsets of all partitions at once: about 40 steps at most, each one probe of event_log_idx.
@@ -108,40 +106,4 @@ export async function offsetsSince(
     unresolved = rows.filter(({ found }) => !found).map(({ partition }) => partition);
   }
   return offsets;
-}
-
-/** Implements `StoredLog.offsetsOfNewest`. */
-export async function offsetsOfNewest(
-  db: Database,
-  topic: string,
-  { filter, now, count, to, lookBack }: NewestQuery,
-  signal?: AbortSignal,
-): Promise<Newest> {
-  const parameters = createParameters();
-  const { bind } = parameters;
-  const spans = `unnest(${bind(encodeArray("int4", [...to.keys()]), "int4[]")}, ${bind(encodeArray("int8", [...to.values()]), "int8[]")}) as span (part, high)`;
-  const matches = filter === undefined ? "true" : `(${compileFilter(filter, { parameters, now })}) is true`;
-  // `offset 0` forces a backward index scan that stops once there are enough matches, whatever the filter. Ranking by
-  // `latest` selects a suffix of each partition's matches, so no extra match follows the returned offset.
-  const name = bind(topic, "text");
-  const text = `
-    select partition, min("offset") as "offset", count(*)::int as count from (
-      select partition, "offset", max(receive_time) over (partition by partition order by "offset") as latest from ${spans} left join ${logStartTimes(name)} as log on log_partition = part
-      cross join lateral (
-        select partition, "offset", receive_time from (
-          select * from events.event
-          where topic = ${name} and partition = part and ${IS_IN_CURRENT_LOG} and "offset" < high and "offset" >= high - ${bind(lookBack, "int8")}
-          order by "offset" desc offset 0
-        ) as event where ${matches} limit ${bind(count, "int8")}
-      ) as found
-      order by latest desc, partition, "offset" desc limit ${bind(count, "int8")}
-    ) as newest group by partition`;
-  const rows = await read<{ partition: number; offset: string; count: number }>(
-    db,
-    { text, values: [...parameters.values] },
-    signal,
-  );
-  const offsets = new Map(to);
-  for (const { partition, offset } of rows) offsets.set(partition, BigInt(offset));
-  return { offsets, count: rows.reduce((sum, row) => sum + row.count, 0) };
 }
