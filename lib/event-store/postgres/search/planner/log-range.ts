@@ -2,7 +2,9 @@ import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { type Condition, type Filter, type Operator } from "#core/filter/tree.ts";
 import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
+import { estimateRows } from "./estimates.ts";
 import { type StoreStatistics } from "./statistics.ts";
+import { type TimeRange } from "./time-range.ts";
 
 /** A half-open range of integers. */
 interface Range {
@@ -19,7 +21,9 @@ export interface LogRange {
 }
 
 /** Up to this many events are cheap to check one by one, whatever else the filter requires. */
-const MAX_EVENTS = 10_000n;
+export const FEW_EVENTS = 10_000;
+/** More events are never looked up, which limits the harm if their times do not follow their offsets. */
+const MAX_EVENTS = 100_000n;
 const MAX_OFFSET = 2n ** 63n - 1n;
 
 /**
@@ -32,10 +36,46 @@ export function logRange(filter: Filter | undefined, { logEnds }: StoreStatistic
   if (bounds.length === 0) return undefined;
   const partitions = rangeOf(bounds.filter(({ name }) => name === "partition"));
   const offsets = rangeOf(bounds.filter(({ name }) => name === "offset"));
-  let events = logEnds.size === 0 ? lengthOf(partitions) * lengthOf(offsets) : 0n;
-  for (const [partition, end] of logEnds)
-    if (partition >= partitions.from && partition < partitions.before) events += lengthOf(offsets, end);
+  const events =
+    logEnds.size === 0 ? lengthOf(partitions) * lengthOf(offsets) : countIn(partitions, offsets, logEnds);
   return events > MAX_EVENTS ? undefined : { partitions, offsets, events: Number(events) };
+}
+
+/**
+ * Estimates how many events an ordered scan of a time range reads until it has found `limit` events of a log range. It assumes
+ * that times follow offsets, and that each partition keeps its share of the events. So if a log range ends 1,000 offsets
+ * before the end of one of ten equal partitions, a scan from the newest event first passes 10,000 others.
+ */
+export function estimateScanned(
+  { partitions, offsets, events }: LogRange,
+  { from, before }: TimeRange,
+  { isNewestFirst, limit }: { readonly isNewestFirst: boolean; readonly limit: number },
+  statistics: StoreStatistics,
+): number {
+  const { logEnds } = statistics;
+  const share =
+    Number(countIn(partitions, EVERYTHING, logEnds)) / Number(countIn(EVERYTHING, EVERYTHING, logEnds));
+  if (!(share > 0)) return 0;
+  // Each position is the number of events that are newer than it.
+  const positionOfOffset = (offset: bigint): number =>
+    Number(countIn(partitions, { from: offset, before: MAX_OFFSET }, logEnds)) / share;
+  const positionOfTime = (time: number): number => estimateRows({ from: time, before: Infinity }, statistics);
+  const matches = { newest: positionOfOffset(offsets.before), oldest: positionOfOffset(offsets.from) };
+  const scan = { newest: positionOfTime(before), oldest: positionOfTime(from) };
+  const overlap = Math.min(matches.oldest, scan.oldest) - Math.max(matches.newest, scan.newest);
+  if (Math.min(events, overlap * share) < limit) return scan.oldest - scan.newest;
+  const passed = isNewestFirst ? matches.newest - scan.newest : scan.oldest - matches.oldest;
+  return Math.max(0, passed) + limit / share;
+}
+
+const EVERYTHING: Range = { from: 0n, before: MAX_OFFSET };
+
+/** How many of the offsets the partitions have reached, together. */
+function countIn(partitions: Range, offsets: Range, logEnds: StoreStatistics["logEnds"]): bigint {
+  let count = 0n;
+  for (const [partition, end] of logEnds)
+    if (partition >= partitions.from && partition < partitions.before) count += lengthOf(offsets, end);
+  return count;
 }
 
 function rangeOf(bounds: readonly { readonly op: Operator; readonly value: bigint }[]): Range {

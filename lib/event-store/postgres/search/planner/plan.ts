@@ -4,7 +4,7 @@ import { type Cursor, type EventOrder, type OrderedQuery, type SearchQuery } fro
 
 import { candidateTimesOf } from "./candidate-times.ts";
 import { estimateRows, selectiveTerms } from "./estimates.ts";
-import { logRange, type LogRange } from "./log-range.ts";
+import { estimateScanned, FEW_EVENTS, logRange, type LogRange } from "./log-range.ts";
 import { pageIndexTermsOf } from "./page-index.ts";
 import { chooseWindows, type Window, type WindowQuery } from "./windows.ts";
 import { isOfSourcePrefix, type Prefilter, prefiltersOf } from "./prefilter.ts";
@@ -48,6 +48,9 @@ export interface PageQuery extends SearchQuery, Pick<OrderedQuery, "isInteractiv
  * They are sorted as whole rows, so more would not fit in memory.
  */
 export const MAX_SORTED = 10_000;
+
+/** Fetching an event through the log index and sorting it takes about as long as passing this many in an ordered scan. */
+const LOG_INDEX_COST = 4;
 
 /** What to look up in an index: terms, or a range of log positions. */
 export type IndexLookup = RequiredTerms | LogRange;
@@ -94,17 +97,16 @@ function planWithin(all: TimeRange, query: PageQuery, statistics: StoreStatistic
       lookup: undefined,
       prefilters: [],
     };
-  const singleLookup = [{ from, before, scan: "bitmap", candidates: 0 }] as const;
   const required = filter && requiredTerms(filter);
   const lookup = required && selectiveTerms(required, statistics);
   // An id is rarer than the statistics can show.
-  if (requiredValue(filter, "id") !== undefined) return { windows: singleLookup, lookup, prefilters: [] };
+  if (requiredValue(filter, "id") !== undefined)
+    return { windows: [{ ...all, scan: "bitmap", candidates: 0 }], lookup, prefilters: [] };
   const offsets = logRange(filter, statistics);
-  if (
-    offsets !== undefined &&
-    (required === undefined || offsets.events <= estimateRows(all, statistics, required))
-  )
-    return { windows: singleLookup, lookup: offsets, prefilters: [] };
+  if (offsets !== undefined && isLogIndexFaster(offsets, all, { ...query, required }, statistics)) {
+    const window = { ...all, scan: "bitmap", candidates: offsets.events } as const;
+    return { windows: [window], lookup: offsets, prefilters: [] };
+  }
   const unskewed = isSkewedScanCheaper(all, required, statistics) ? unskewedRange(all, filter, now) : all;
   const unfiltered = windowsWithin(unskewed, query, { required, lookup }, statistics);
   const prefilters = prefiltersOf(filter);
@@ -131,6 +133,20 @@ function planWithin(all: TimeRange, query: PageQuery, statistics: StoreStatistic
     lookup,
     prefilters,
   };
+}
+
+function isLogIndexFaster(
+  offsets: LogRange,
+  all: TimeRange,
+  { order, limit, required }: PageQuery & { readonly required: RequiredTerms | undefined },
+  statistics: StoreStatistics,
+): boolean {
+  const candidates = estimateRows(all, statistics, required);
+  if (required !== undefined && candidates < offsets.events) return false;
+  if (offsets.events <= FEW_EVENTS) return true;
+  const scanned = estimateScanned(offsets, all, { isNewestFirst: order === "time desc", limit }, statistics);
+  const candidateShare = candidates / estimateRows(all, statistics);
+  return scanned * candidateShare > LOG_INDEX_COST * offsets.events;
 }
 
 function windowsWithin(
@@ -171,7 +187,7 @@ export function needsPayload(filter: Filter | undefined): boolean {
 /** Estimates the number of matches from terms and times alone, so the estimate is usually high. */
 export function estimateEvents({ filter, now }: SearchQuery, statistics: StoreStatistics): number {
   const range = logRange(filter, statistics);
-  if (range !== undefined) return range.events;
+  if (range !== undefined && range.events <= FEW_EVENTS) return range.events;
   const all = unskewedRange(timeRangeOf(filter, now), filter, now);
   const { events, rest } = candidateTimesOf(filter) ?? { events: 0, rest: all };
   return (
