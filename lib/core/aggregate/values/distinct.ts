@@ -6,6 +6,7 @@ import { ITEMS_PER_STEP, type Steps } from "../steps.ts";
 import { fingerprintOf, fingerprintsOf, NO_VALUE } from "./fingerprint.ts";
 import { Grid } from "./grid.ts";
 import { PairTable } from "./pair-table.ts";
+import { SeenCodes } from "./seen-codes.ts";
 
 /**
  * Counts the different values of a field in each group, and in all groups together. It remembers each pair of a group and
@@ -19,6 +20,7 @@ export class Distinct {
   readonly readsErased: boolean;
   readonly #grid: Grid;
   readonly #table: PairTable;
+  readonly #seen: SeenCodes;
   /** By the index of a group. */
   readonly #counts: number[] = [];
   #pairs = 0;
@@ -27,6 +29,7 @@ export class Distinct {
     this.readsErased = readsErased;
     this.#grid = new Grid(memory);
     this.#table = new PairTable(memory);
+    this.#seen = new SeenCodes(memory);
   }
 
   /** Makes room for the next group. */
@@ -40,19 +43,25 @@ export class Distinct {
   }
 
   /** Adds the values of a batch's rows, and marks their gaps. */
-  addColumn({ rows, indexes, gaps }: Batch, column: ValueColumn): void {
+  addColumn({ rows, indexes, gaps, groupCount }: Batch, column: ValueColumn): void {
     const { codes, codeBook } = column;
     const fingerprintsByCode = codeBook && fingerprintsOf(codeBook);
+    const seen = this.#seen.entriesOf(codeBook, groupCount);
     const gapsToSkip = this.readsErased ? 0 : GAP.erased;
     for (let at = 0; at < rows.length; at += 1) {
       if ((gaps[at]! & gapsToSkip) !== 0) continue;
       const row = rows[at]!;
-      let fingerprint = fingerprintsByCode === undefined ? NaN : fingerprintsByCode[codes![row]!]!;
+      const group = indexes[at]!;
+      const code = codes === undefined ? 0 : codes[row]!;
+      const hasEntry = code < seen.length;
+      if (hasEntry && (seen[code]! & (1 << group)) !== 0) continue;
+      let fingerprint = fingerprintsByCode === undefined ? NaN : fingerprintsByCode[code]!;
       if (Number.isNaN(fingerprint)) {
         fingerprint = fingerprintOf(column.valueAt(row));
-        if (fingerprintsByCode !== undefined) fingerprintsByCode[codes![row]!] = fingerprint;
+        if (fingerprintsByCode !== undefined) fingerprintsByCode[code] = fingerprint;
       }
-      gaps[at]! |= this.#addFingerprint(indexes[at]!, fingerprint);
+      if (hasEntry && fingerprint !== NO_VALUE) seen[code]! |= 1 << group;
+      gaps[at]! |= this.#addFingerprint(group, fingerprint);
     }
   }
 
@@ -68,6 +77,7 @@ export class Distinct {
   free(): void {
     this.#table.free();
     this.#grid.free();
+    this.#seen.free();
   }
 
   /** The count of a group. The index after the last group stands for all together. Call {@link finish} first. */

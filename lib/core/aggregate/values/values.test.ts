@@ -88,6 +88,34 @@ test.each([
   },
 );
 
+test.each([1, 32, 33])("a distinct count of coded columns is exact in %i groups", (groups) => {
+  const plan = planAggregation({ ...DISTINCT, groupBy: ["subject"] });
+  if (!plan.ok) throw new Error(plan.violations[0].description);
+  const aggregation = new Aggregation(plan.value);
+  // Each group has each code twice. The code 0 is a missing value, and 262,144 is the first that is never remembered.
+  const ofGroup = [0, 1, 262_143, 262_144, 0, 1, 262_143, 262_144];
+  const codes = ofGroup.flatMap((code) => Array.from({ length: groups }, () => code));
+  const rows = Int32Array.from(codes.keys());
+  // The same code means another value in another book.
+  const [first, second] = [{ size: 262_144 }, { size: 262_144 }];
+  for (const codeBook of [first, first, second, first]) {
+    const prefix = codeBook === first ? "a" : "b";
+    const valueAt = (row: number) => (codes[row] === 0 ? undefined : `${prefix}${codes[row]}`);
+    const keyIds = [rows.map((row) => aggregation.keys[0]!.idOfValue(row % groups))];
+    const distinctValues = { codes, codeBook, valueAt };
+    aggregation.addRows({
+      rows,
+      keyIds,
+      values: [],
+      distinctValues,
+      erased: undefined,
+      positions: undefined,
+    });
+  }
+  expect(summaryOf(aggregation).totals).toMatchObject({ distinct: 6, missing: 8 * groups });
+  for (let group = 0; group < groups; group += 1) expect(describeGroup(aggregation, group).distinct).toBe(6);
+});
+
 test("a distinct count is exact up to its limit, and fails beyond it", { tags: "slow" }, () => {
   const values = Array.from({ length: MAX_PAIRS }, (_, at) => `user-${at >> 1}`);
   expect(aggregate(DISTINCT, 2, values).totals.distinct).toBe(MAX_PAIRS / 2);
