@@ -60,9 +60,9 @@ export async function eraseListed(options: ErasureOptions, erasure: ClaimedErasu
 
 /** Returns the sum of two sets of counts. */
 export function addCounts(counts: ErasureCounts, more: ErasureCounts): ErasureCounts {
-  const before: Readonly<Record<string, number>> = counts;
-  const sums = Object.entries(more).map(([name, count]) => [name, (before[name] ?? 0) + count] as const);
-  return { ...counts, ...Object.fromEntries(sums) };
+  const sums: Record<string, number> = { ...counts };
+  for (const [name, count] of Object.entries(more)) sums[name] = (sums[name] ?? 0) + count;
+  return sums;
 }
 
 /** An outbox that fails is reported and not tried again, so that it cannot hold up the rest. */

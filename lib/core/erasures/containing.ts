@@ -1,7 +1,7 @@
 import { decodeJsonEscapes } from "../encoding/json-escapes.ts";
 import { decodeUtf8, decodeUtf8Lossy } from "../encoding/utf8.ts";
 import { type CloudEvent } from "../event.ts";
-import { readPayload } from "../payload/read.ts";
+import { declaredJsonText, readPayload } from "../payload/read.ts";
 import { type TextSearch } from "./text-search.ts";
 
 /** Whether any of the verdicts is true; undefined if that depends on one that is undefined. */
@@ -17,6 +17,9 @@ export function eventContains(search: TextSearch, event: CloudEvent): boolean | 
 
 function payloadContains(search: TextSearch, event: CloudEvent): boolean | undefined {
   if (event.data === undefined || event.data.bytes.length === 0) return false;
+  const json = declaredJsonText(event);
+  // Without these characters, valid and invalid JSON are searched alike, so it need not be parsed.
+  if (json !== undefined && !json.includes("\\") && !json.includes("\0")) return search(json);
   const payload = readPayload(event)!;
   // Not its values, because those lack the earlier of two members with one name.
   if (payload.kind === "json") return search(decodeJsonEscapes(payload.text));

@@ -40,13 +40,18 @@ function dropColours(text: string): string {
   return text.replace(COLOUR_CODE, " ");
 }
 
+/** Every decoder above changes only a text that has one of these characters. */
+// oxlint-disable-next-line no-control-regex -- it is the escape character that is meant
+const ESCAPE_START = /[\\%\u001b]/;
+
 /**
  * Yields a text, and then each other text that decoding its escapes can give, with the least decoded first. If there are too
  * many, the last value is undefined. None is longer than the text.
  */
 export function* readingsOf(text: string): Generator<string | undefined> {
-  const readings = [text];
   yield text;
+  if (!ESCAPE_START.test(text)) return;
+  const readings = [text];
   for (const reading of readings) {
     for (const decode of [decodeJsonEscapes, decodePercent, decodePlus, dropColours]) {
       const decoded = decode(reading);

@@ -51,6 +51,9 @@ function fold(text: string, form: Form): string {
   return lower.replaceAll("ς", "σ").replaceAll("i\u0307", "i").normalize("NFC");
 }
 
+/** `indexOf` skips to the first possible occurrence much faster. It gets only this many characters, to keep its time linear. */
+const PREFIX_LENGTH = 16;
+
 /** Uses the Knuth–Morris–Pratt algorithm, because calling `indexOf` again after each rejected occurrence is quadratic. */
 function createFinder(wanted: string, standsAlone: BoundaryCheck): (text: string) => boolean {
   const fallbacks = new Uint32Array(wanted.length + 1);
@@ -61,8 +64,11 @@ function createFinder(wanted: string, standsAlone: BoundaryCheck): (text: string
   };
   for (let at = 1; at < wanted.length; at += 1)
     fallbacks[at + 1] = extend(fallbacks[at]!, wanted.charCodeAt(at));
+  const prefix = wanted.slice(0, PREFIX_LENGTH);
   return (text) => {
-    for (let end = 1, matched = 0; end <= text.length; end += 1) {
+    const firstStart = text.indexOf(prefix);
+    if (firstStart < 0) return false;
+    for (let end = firstStart + 1, matched = 0; end <= text.length; end += 1) {
       matched = extend(matched, text.charCodeAt(end - 1));
       if (matched === wanted.length && standsAlone(text, end - matched, end)) return true;
     }

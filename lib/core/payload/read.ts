@@ -96,6 +96,14 @@ export function readPayload(event: PayloadOf): Payload | undefined {
   return readText(decoded, JSON_LINES.test(essenceOf(event.datacontenttype!)));
 }
 
+/** The `text` that {@link readPayload} gives for a payload that is declared as JSON, without parsing it. Otherwise undefined. */
+export function declaredJsonText(event: PayloadOf): string | undefined {
+  if (declaredKind(event) !== "json") return undefined;
+  const { bytes } = event.data!;
+  const decoded = decodeText(bytes, declaredCharset(event.datacontenttype, bytes));
+  return decoded && withoutMark(decoded.text);
+}
+
 function declaredCharset(mediaType: string | undefined, bytes: Uint8Array): string | undefined {
   if (mediaType === undefined || mediaType === "application/json") return undefined;
   return charsetOf(mediaType) ?? (XML.test(essenceOf(mediaType)) ? xmlEncodingOf(bytes) : undefined);
