@@ -52,7 +52,7 @@ const IN_RANGE = `events.event where topic = $1 and partition = $2 and "offset" 
 type RangeRow = Readonly<Record<"count" | "from" | "to", string>>;
 
 function storedRanges({ topic, partition, from, to, logSince }: PartitionRange) {
-  // A topic's first log needs no storing times, so the index alone has the answer.
+  // A topic's first log needs no storing times. Each row is still fetched, because the index lacks the topic.
   const isFirst = logSince === "-infinity";
   return {
     name: isFirst ? "stored-offsets.count" : "stored-offsets.count-since",
