@@ -114,6 +114,11 @@ const THIS_CHECKOUT_ONLY: readonly Benchmark[] = [
     load: () => import("./ingest/run.ts"),
   },
   {
+    name: "large",
+    measures: "The console's calls, searches, statistics, the audit and erasures in a store of any size",
+    load: () => import("./search/large.ts"),
+  },
+  {
     name: "log",
     measures: "The event log in PostgreSQL compared with Kafka",
     load: () => import("./pipeline/log.ts"),

@@ -64,7 +64,11 @@ export const findEvents: Find = async (options, query, cursor) => {
 };
 
 /** Reads every stored event that the filter allows, newest first, so that new events cannot keep it from ending. */
-export const scanEvents: Find = async ({ store }, query, cursor) => {
+export const scanEvents = async (
+  { store }: Pick<ErasureOptions, "store">,
+  query: ErasureQuery,
+  cursor: Cursor,
+): Promise<Found> => {
   const { filter, now } = query;
   const until = performance.now() + STEP_MS;
   const batches = store.export({
