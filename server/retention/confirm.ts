@@ -1,5 +1,6 @@
 import { formatBytes } from "#core/byte-size.ts";
 import { describeDropCount } from "#core/deliveries/drop-limit.ts";
+import { formatMillis } from "#core/duration.ts";
 import { joinFilters } from "#core/filter/conjuncts.ts";
 import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
@@ -9,14 +10,16 @@ import { type DeliveryPeriods, formatPeriods } from "#core/retention/delivery-pe
 import { type ShortPart } from "#core/retention/parts.ts";
 import { type RetentionRule } from "#core/retention/rule.ts";
 import { covers, filterOfPattern } from "#core/retention/sources.ts";
-import { describeAge, describeRule, formatSettings } from "#core/retention/wording.ts";
+import { describeAge, describeRule, EXPECTATION_REMEDY, formatSettings } from "#core/retention/wording.ts";
 import { subtractAge } from "#core/store/age.ts";
 import { periodOfSize } from "#core/store/periods.ts";
 import { type EventReader } from "#core/store/store.ts";
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { countUnsuccessfulOlderThan, countWaitingLongerThan } from "#postgres/deliveries/drop-counts.ts";
 import { savePeriods } from "#postgres/retention/confirmed-periods.ts";
 import { confirmRule } from "#postgres/retention/confirmed-rule.ts";
+import { listOutlastingChange } from "#postgres/retention/expectations.ts";
 import { listShortParts } from "#postgres/retention/short-parts.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { OperatorError } from "#runtime/service.ts";
@@ -89,6 +92,7 @@ async function confirmOwn(
   only: Only | undefined,
 ): Promise<void> {
   await showEffects(confirmation, settings, confirmed);
+  await rejectOutlasting(confirmation, settings, confirmed);
   if (only !== undefined && !isNamed(settings, only))
     throw new OperatorError(
       `Nothing was changed, because these are not the settings that --only allows: ${confirmation.only}`,
@@ -105,6 +109,7 @@ async function confirmWaiting(
   const { db, only, yes, say, ask } = confirmation;
   say("A worker waits for your consent to its settings.\n");
   await showEffects(confirmation, settings, confirmed);
+  await rejectOutlasting(confirmation, settings, confirmed);
   const options = `--yes ${onlyOption(settings)}`;
   if (!yes) await ask(QUESTION, only === undefined ? options : undefined);
   // The worker's settings may be the very mistake that consent is meant to catch, so a script must name them.
@@ -154,6 +159,24 @@ async function showRuleEffects(
     if (pattern === undefined) say(await describeLongEffect(events, shortening));
     else say(await describeShortEffect(db, events, shortening, pattern));
   }
+}
+
+/** @throws OperatorError if a subscription would then report events as overdue because their follow-ups have expired. */
+async function rejectOutlasting(
+  { db, events }: Confirmation,
+  { rule }: RetentionSettings,
+  confirmed: RetentionSettings,
+): Promise<void> {
+  if (rule === undefined || confirmed.rule === undefined) return;
+  const outlasting = await listOutlastingChange({ db, events }, confirmed.rule, rule);
+  if (outlasting.length === 0) return;
+  const names = outlasting.map(
+    ({ id, withinMs }) => `${formatSubscriptionName(id)} (${formatMillis(withinMs)})`,
+  );
+  throw new OperatorError(
+    "Nothing was changed, because these subscriptions wait for a follow-up for longer than it would be kept: " +
+      `${names.join(", ")}. Their events would be reported as overdue although they had a follow-up. ${EXPECTATION_REMEDY}`,
+  );
 }
 
 async function showPeriodEffects(

@@ -4,6 +4,7 @@ import { logTimeoutMs } from "../consumers/snapshot.ts";
 import { type ServerContext } from "../context.ts";
 import { checkDeadLetters } from "../dead-letters/check.ts";
 import { checkDeliverRole } from "../deliveries/monitor.ts";
+import { checkExpectedRetention } from "../expectations/retention.ts";
 import { checkKeys } from "../keys/check.ts";
 import { checkOutboxes } from "../outbox/check.ts";
 import { checkCatchUps } from "../recoveries/check.ts";
@@ -49,6 +50,7 @@ export function listChecks(
     clientId: eventLog.clientId,
     checkpointAges,
   };
+  const retention = { database, store: context.storeOn(database), topic: persist.topic };
   return [
     { name: "restore", isProgress: true, run: (signal) => checkHold(storing, signal) },
     { name: "storing", isProgress: true, run: (signal) => checkStoring(storing, signal) },
@@ -69,6 +71,11 @@ export function listChecks(
       scope: "subscriptions.read",
       needsWrites: true,
       run: (signal) => checkCatchUps(database, signal, maxListed),
+    },
+    {
+      name: "expectations",
+      scope: "subscriptions.read",
+      run: (signal) => checkExpectedRetention(retention, signal),
     },
     { name: "tenants", scope: "subscriptions.read", run: (signal) => checkTenants(queueDatabase, signal) },
     { name: "deliver role", needsWrites: true, run: (signal) => checkDeliverRole(queueDatabase, signal) },

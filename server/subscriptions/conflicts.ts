@@ -1,10 +1,14 @@
+import { EXPECTATION_REMEDY } from "#core/retention/wording.ts";
+import { type EventSearch } from "#core/store/search.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { orm } from "#postgres/db/orm.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { mayExpireBehindDelay } from "#postgres/deliveries/behind-delay.ts";
 import { hasPastEventsToDeliver, isCatchingUpOn } from "#postgres/recoveries/catch-up.ts";
+import { readExpectedRule } from "#postgres/retention/confirmed-rule.ts";
 import { readRetentionCutoff, type Selection, selectionOf } from "#postgres/retention/cutoffs.ts";
+import { findOutlasting } from "#postgres/retention/expectations.ts";
 import { type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { listUnfiltered } from "#postgres/subscriptions/store.ts";
 
@@ -23,19 +27,21 @@ const FILTER_SPLITS_CATCH_UP =
 const THIN_OUTLASTS_RETENTION =
   "The delay is at least as long as events are kept, so the receiver of a thin webhook may be unable to fetch the payload. Use a format that includes the payload, shorten the delay, or raise the retention.";
 
-const WITHIN_OUTLASTS_RETENTION =
-  "Must be shorter than events are kept, or an early follow-up would have expired by the deadline. Shorten it, or raise WEIR_RETENTION. With WEIR_RETENTION_SHORT, name the follow-up's source in its filter, and keep that source long enough.";
+const WITHIN_OUTLASTS_RETENTION = `Must be shorter than events are kept, or an early follow-up would have expired by the deadline. WEIR_RETENTION or WEIR_RETENTION_SHORT applies to events that the filter can match. ${EXPECTATION_REMEDY}`;
 
 const MAX_NAMED_SUBSCRIPTIONS = 5;
+
+type Store = Pick<EventSearch, "count">;
 
 /** Returns the warnings for a new subscription. `since` is its start time. It throws if its expectation could not be checked. */
 export async function checkCreation(
   db: Database,
+  store: Store,
   spec: SubscriptionSpec,
   since: bigint | undefined,
   tenant: string | undefined,
 ): Promise<string[]> {
-  await checkWithin(db, spec);
+  await checkWithin(db, store, spec);
   const events = selectionOf(tenant, spec.filter);
   const warnings = await warnOfThinDelay(db, spec, events);
   if (spec.failureEvents) warnings.push(...(await warnOfUnfiltered(db, spec)));
@@ -50,12 +56,13 @@ export async function checkCreation(
  */
 export async function checkUpdate(
   db: Database,
+  store: Store,
   current: SubscriptionRow,
   spec: SubscriptionSpec,
 ): Promise<string[]> {
   const { key } = current;
   if (spec.delayMs !== current.delayMs || followUpFilterOf(spec) !== followUpFilterOf(current))
-    await checkWithin(db, spec);
+    await checkWithin(db, store, spec);
   const warnings: string[] = [];
   if (thinDelayOf(spec) > thinDelayOf(current) || spec.filter !== current.filter)
     warnings.push(
@@ -110,13 +117,13 @@ function followUpFilterOf({ destination }: SubscriptionSpec): string | undefined
 }
 
 /** The first event needs no check, because its delivery keeps a copy. */
-async function checkWithin(db: Database, spec: SubscriptionSpec): Promise<void> {
+async function checkWithin(db: Database, events: Store, spec: SubscriptionSpec): Promise<void> {
   const filter = followUpFilterOf(spec);
-  if (
-    filter === undefined ||
-    !(await outlastsRetention(db, spec.delayMs ?? 0, selectionOf(undefined, filter)))
-  )
-    return;
+  if (filter === undefined) return;
+  const check = { db, events, rule: await readExpectedRule(db) };
+  // If the search for its events runs out of time, the status reports them later.
+  const { outlasting } = await findOutlasting(check, [{ filter, withinMs: spec.delayMs ?? 0 }]);
+  if (outlasting.length === 0) return;
   throw invalidField("subscription.expect.within", "INVALID_REQUEST", WITHIN_OUTLASTS_RETENTION);
 }
 

@@ -76,6 +76,7 @@ export function createSubscriptionService(
   setup: DestinationSetup,
 ): ServiceImpl<typeof SubscriptionService> {
   const { queueDatabase: database, adminLimiter: withPermit, tenantLimits } = server;
+  const store = server.storeOn(server.adminDatabase);
   const findSample = createSampleFinder(server);
 
   const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
@@ -128,7 +129,7 @@ export function createSubscriptionService(
     const newFilters = filtersOf(spec).filter((each) => !filtersOf(current).includes(each));
     const warnings = await withPermit(context, async () => {
       await requireReadable(database, ...newFilters);
-      return checkUpdate(database, current, spec);
+      return checkUpdate(database, store, current, spec);
     });
     const versions = { before: stored, request: changes, after: toSpecMessage(id, spec) };
     return { read, before, warnings, clearedFields: findCleared(SubscriptionSchema, mask ?? [], versions) };
@@ -166,7 +167,7 @@ export function createSubscriptionService(
       const warnings = await withPermit(context, async () => {
         if (await findSubscription(database, ref)) throw alreadyExists(id);
         await requireReadable(database, ...filtersOf(spec));
-        return checkCreation(database, spec, since, owner);
+        return checkCreation(database, store, spec, since, owner);
       });
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);
       if (validateOnly) {

@@ -12,6 +12,7 @@ import { type EventSearch } from "#core/store/search.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { hasDeliveries, readConfirmedPeriods, savePeriods } from "#postgres/retention/confirmed-periods.ts";
 import { adoptRule, readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
+import { listOutlastingChange } from "#postgres/retention/expectations.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
@@ -80,7 +81,7 @@ export function createRuleConsent(
         const { count, isExact } = await countAffected(events, shortening, { limit: 1, signal });
         if (count > 0 || !isExact) return true;
       }
-      return false;
+      return (await listOutlastingChange({ db, events, signal }, confirmed, own)).length > 0;
     },
     describeWaiting: (inForce) => ({
       settings: { rule: own },

@@ -12,7 +12,9 @@ export interface CountOptions {
   readonly limit: number;
   /** Counts only the events that also match this filter. */
   readonly among?: Filter | undefined;
-  readonly signal?: AbortSignal;
+  /** How long counting may take. */
+  readonly budgetMs?: number;
+  readonly signal?: AbortSignal | undefined;
 }
 
 const BUDGET_MS = 10_000;
@@ -21,7 +23,7 @@ const BUDGET_MS = 10_000;
 export async function countAffected(
   events: Pick<EventSearch, "count">,
   { pattern }: Pick<Shortening, "pattern">,
-  { limit, among, signal }: CountOptions,
+  { limit, among, budgetMs = BUDGET_MS, signal }: CountOptions,
 ): Promise<{ readonly count: number; readonly isExact: boolean }> {
   const filter = joinFilters("and", [
     ...(pattern === undefined ? [] : [filterOfPattern(pattern)]),
@@ -29,7 +31,7 @@ export async function countAffected(
   ]);
   const query = { filter, now: Date.now(), visibility: ALL_EVENTS, order: "time desc", limit } as const;
   try {
-    const { value, bounds } = await events.count({ ...query, budgetMs: BUDGET_MS }, signal);
+    const { value, bounds } = await events.count({ ...query, budgetMs }, signal);
     return { count: value, isExact: bounds === undefined && value < limit };
   } catch (error) {
     if (!(error instanceof StoreTimeoutError)) throw error;

@@ -65,6 +65,17 @@ export function listShortenings(confirmed: RetentionRule, own: RetentionRule, no
   return removals.filter((each) => !allows(confirmed, each, now));
 }
 
+/** The part of `own` that removes more than `confirmed` allows, as a rule of its own. */
+export function shortenedPart(confirmed: RetentionRule, own: RetentionRule, now: Date): RetentionRule {
+  const shortenings = listShortenings(confirmed, own, now);
+  const sources = shortenings.flatMap(({ pattern }) => pattern ?? []);
+  return {
+    age: shortenings.find(({ pattern }) => pattern === undefined)?.age,
+    drop: own.drop,
+    short: own.short && sources.length > 0 ? { days: own.short.days, sources } : undefined,
+  };
+}
+
 function allows(confirmed: RetentionRule, { age, drop, pattern }: Shortening, now: Date): boolean {
   if (pattern !== undefined) return age.days >= (shortDaysOf(confirmed, pattern) ?? Infinity);
   return !isShorter(age, confirmed.age, now) && (confirmed.drop || !drop);

@@ -39,3 +39,7 @@ export function formatSettings({ age, drop, short }: RetentionRule): string {
 export function formatUtcDay(time: number): string {
   return `${new Date(time).toISOString().slice(0, "YYYY-MM-DD".length)} UTC`;
 }
+
+/** What to do about a subscription that waits for a follow-up for longer than retention keeps it. */
+export const EXPECTATION_REMEDY =
+  "Shorten the wait, or keep the follow-ups longer. If they come from a source with the long retention, name that source in the follow-up's filter.";

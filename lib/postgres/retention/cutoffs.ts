@@ -4,7 +4,7 @@ import { restrictFilter } from "#core/filter/restrict.ts";
 import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { mayMatchEvents } from "#core/retention/may-match.ts";
 import { mayMatchRemoved } from "#core/retention/parts.ts";
-import { shortAge, shortDaysOf } from "#core/retention/rule.ts";
+import { type RetentionRule, shortAge, shortDaysOf } from "#core/retention/rule.ts";
 import { type Age, subtractAge } from "#core/store/age.ts";
 
 import { INFINITE_MICROS } from "../db/encoding/columns.ts";
@@ -36,13 +36,17 @@ export function selectionOf(tenant: string | undefined, ...filters: readonly str
  * The short retention chooses events by source, and any source may send any type. Strictly, even `type = "order"` could then
  * match an event with the short retention. That would give nearly every selection the short cutoff. So a filter that names
  * types and no source gets the short cutoff only once the short retention has removed an event of one of those types.
+ *
+ * @param proposed a rule to ask about in place of the confirmed one.
  */
 export async function readRetentionCutoff(
   db: Database,
   atMs: number,
   { filter, tenant }: Selection,
+  proposed?: RetentionRule,
 ): Promise<bigint> {
-  const { rule, parts } = await readRetentionLayout(db);
+  const { rule: confirmed, parts } = await readRetentionLayout(db);
+  const rule = proposed ?? confirmed;
   const cutoffOf = (age: Age): bigint => BigInt(subtractAge(new Date(atMs), age).getTime()) * 1_000n;
   const long = rule.age === undefined ? -INFINITE_MICROS : cutoffOf(rule.age);
   if (rule.short === undefined) return long;

@@ -1,4 +1,6 @@
 import { microsSql } from "../db/encoding/columns.ts";
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
 import { IS_HELD } from "../restores/hold.ts";
 import { IS } from "../schema/delivery-states.ts";
 import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
@@ -49,4 +51,17 @@ export function selectOverdue(limit: number): string {
       'newestAt', date_part('epoch', greatest(max(${OWN_START}), ${NEWEST_START})) * 1000,
       'since', ${microsSql("min(not_before)")}::text)
     from ${overdueAmongFirst(examined)}) end`;
+}
+
+const OLDEST_TIMES = `
+select id, (select ${microsSql("min(occurred_at)")} from ${overdueAmongFirst(MAX_EXAMINED)})::text as micros
+from delivery.subscription where tenant is null and deleted_at is null and ${HAS_OVERDUE}`;
+
+/** By subscription id, the earliest event time among its first overdue deliveries, in microseconds since 1970. */
+export async function readOldestOverdueTimes(
+  db: Database,
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, bigint>> {
+  const rows = await read<{ id: string; micros: string }>(db, { text: OLDEST_TIMES }, signal);
+  return new Map(rows.map(({ id, micros }) => [id, BigInt(micros)]));
 }

@@ -204,8 +204,9 @@ export async function createRealSubscription(
     id: topic,
     key,
     receiver,
-    warnings: await checkCreation(db, values, history.length === 0 ? undefined : since, undefined),
-    checkUpdate: (changes) => current().then((before) => checkUpdate(db, before, { ...before, ...changes })),
+    warnings: await checkCreation(db, store, values, history.length === 0 ? undefined : since, undefined),
+    checkUpdate: (changes) =>
+      current().then((before) => checkUpdate(db, store, before, { ...before, ...changes })),
     update,
     statuses: async () => new Map((await rows()).map((row) => [row.event_id, row.status])),
     async wait(hours) {
