@@ -1,6 +1,8 @@
+import { conditionsOf, type Filter } from "../filter/tree.ts";
 import { type Age, subtractAge } from "../store/age.ts";
 import { periodOfSize, type TimeSpan } from "../store/periods.ts";
-import { findParts, findRemoval, type ShortPart } from "./parts.ts";
+import { mayMatchEvents } from "./may-match.ts";
+import { findParts, findRemoval, mayMatchRemoved, type ShortPart } from "./parts.ts";
 import { type RetentionRule, shortAge, shortDaysOf } from "./rule.ts";
 
 // Start here to learn how retention works. Each layer has it in a folder `retention/`. This follows the telemetry that /api sends
@@ -11,6 +13,7 @@ import { type RetentionRule, shortAge, shortDaysOf } from "./rule.ts";
 //   7 January    A worker creates the part's table for 9 January (store/days.ts).
 //   9 January    PostgreSQL routes the events into that table. Nothing in the path of storing knows of retention.
 //   Until 16th   `expiryOf` below says that they expire on the 17th. `weir where` and status repeat that (server/retention/).
+//                A subscription that would wait longer for them is refused (lib/postgres/retention/expectations.ts).
 //   17 January   A worker finds that the day is due (workers/retention/task.ts), and saves its offsets and the events that
 //                deliveries still need (workers/retention/expire.ts). One transaction drops the table with its rollups and row
 //                groups, and records the removal in the part (store/expire-short.ts). The keys go afterwards (store/cleanup.ts).
@@ -91,6 +94,38 @@ function reasonForLong(rule: RetentionRule, source: string, part: ShortPart | un
 /** Whether retention may have removed an event by `now`, because the event is due or its part records a removal. */
 export function mayHaveExpired(layout: RetentionLayout, source: string, time: number, now: number): boolean {
   return expiryOf(layout, source, time).time <= now || findRemoval(layout.parts, source, time) !== undefined;
+}
+
+/** Stands for the types that a filter does not name. No event has an empty type. */
+const UNNAMED_TYPE = "";
+
+/**
+ * Like {@link expiryOf}, for the events that a filter may match and that are still to come: the least age at which one expires.
+ * Undefined if none does.
+ *
+ * The short retention chooses events by source, and any source may send any type. Strictly, even `type = "order"` could then
+ * match an event with the short retention, and so could nearly every filter. So a filter that names types and no source gets
+ * the short age only once the short retention has removed an event of one of those types.
+ *
+ * @param visible the filter, restricted to the types of which the caller may learn.
+ */
+export function shortestAgeOf(
+  { rule, parts }: RetentionLayout,
+  filter: Filter | undefined,
+  visible: Filter | undefined,
+): Age | undefined {
+  if (rule.short === undefined) return rule.age;
+  const listed = parts.filter(({ pattern }) => shortDaysOf(rule, pattern) !== undefined);
+  const mayMatchOld = listed.some((part) => mayMatchRemoved(visible, part));
+  const types = filter !== undefined && namesSource(filter) ? "any" : [UNNAMED_TYPE];
+  const mayMatchNew = rule.short.sources.some((pattern) => mayMatchEvents(filter, { pattern, types }));
+  return mayMatchOld || mayMatchNew ? shortAge(rule.short.days) : rule.age;
+}
+
+function namesSource(filter: Filter): boolean {
+  return conditionsOf(filter, { skipNegated: true }).some(
+    (each) => "field" in each && each.field.kind === "string" && each.field.name === "source",
+  );
 }
 
 /** The midnight at which a period expires. */
