@@ -16,6 +16,8 @@ const MAX_UNSTORED = 32_768;
 /** The events are generated this many requests at a time, so that memory does not grow with the run. */
 const CHUNK_BATCHES = 16;
 const MAX_SEND_ATTEMPTS = 10;
+/** A response can have a result for each event. */
+const MAX_ERROR_LENGTH = 100;
 const POLL_MS = 200;
 
 const DISTINCT_STORED = `select (${STORED}) - (select count(*) from events.duplicate)`;
@@ -63,7 +65,7 @@ async function postWithRetries(weir: Installation, bodies: readonly Uint8Array[]
       return await postBatches(weir, bodies);
     } catch (error) {
       if (attempt === MAX_SEND_ATTEMPTS) throw error;
-      process.stdout.write(`Sending again after ${String(error)}\n`);
+      process.stdout.write(`Sending again after ${String(error).slice(0, MAX_ERROR_LENGTH)}\n`);
       await sleep(1_000 * attempt);
     }
   }
