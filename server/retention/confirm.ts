@@ -219,9 +219,10 @@ async function describeShortEffect(
   // A part goes on taking its sources' events after they have left the setting, until its table partition ends.
   const parts = (await listShortParts(db)).filter((part) => covers(pattern, part.pattern) && !part.isDropped);
   const inParts = joinFilters("or", parts.map(filterOfPart));
-  if (inParts === undefined) return `${effect} Those keep the long retention.`;
+  const amount = inParts === undefined ? "0" : await describeAmount(events, shortening, inParts);
+  if (amount === "0") return `${effect} Those keep the long retention.`;
   return (
-    `${effect} Weir would delete ${await describeAmount(events, shortening, inParts)} of them at that age too, ` +
+    `${effect} Weir would delete ${amount} of them at that age too, even if \`weir where\` has called them kept, ` +
     "because they are in the tables of a short retention. The others keep the long retention."
   );
 }

@@ -7,7 +7,7 @@ import { type StatusFinding } from "../status/finding.ts";
 /** Each completes "because it" and "because they". */
 const REASONS: Readonly<Record<KeptLonger["reason"], string>> = {
   "no part": "occurred before the short retention began for that source, or while it was interrupted",
-  "part dropped": "arrived after the whole month had expired",
+  "part dropped": "arrived after the month had expired, or after a wrong clock had expired it",
   "part not listed": "went into the tables of a wider item, which is no longer listed",
 };
 

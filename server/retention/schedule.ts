@@ -19,7 +19,7 @@ interface Removal extends SizedPeriod {
 /** The note in `weir status` and in the console that says which events retention removes next, and when. */
 export function noteRemovals(plan: RetentionPlan, parts: readonly ShortPart[], now: number): StatusFinding[] {
   const sentences = [
-    ...describeShortRemovals(plan, parts, now),
+    ...describeShortRemovals(plan, now),
     ...describeGaps(plan, parts, now),
     ...describeRemovals(plan, now),
   ];
@@ -53,15 +53,11 @@ function describeRemovals({ age, drop, periods }: RetentionPlan, now: number): s
 }
 
 /** Names the next removal, and the sum of all. */
-function describeShortRemovals(plan: RetentionPlan, parts: readonly ShortPart[], now: number): string[] {
+function describeShortRemovals(plan: RetentionPlan, now: number): string[] {
   const { short, shortPeriods = [] } = plan;
   const [next, ...later] = short === undefined ? [] : listRemovals(shortPeriods, shortAge(short.days), now);
   if (next === undefined) return [];
-  // A source that was added later has no part for these days, so its events stay.
-  const patterns = parts
-    .filter(({ from, before }) => from < next.before && next.from < before)
-    .filter(({ pattern, from }) => expiryOf({ rule: plan, parts }, pattern, from).retention === "short")
-    .map(({ pattern }) => pattern);
+  const patterns = shortPeriods.filter(({ from }) => from < next.before).map(({ pattern }) => pattern);
   const days = new Set([formatUtcDay(next.from), formatUtcDay(next.before - 1)]);
   const events = `the events of ${[...new Set(patterns)].join(", ")} dated ${[...days].join(" to ")}`;
   const sentences = [`The short retention will delete ${formatBytes(next.bytes)} ${next.when}: ${events}.`];

@@ -31,7 +31,7 @@ export async function describeRetentionOf(
   if (isStored && time !== undefined) {
     const expiry = expiryOf(layout, source, time);
     if (expiry.retention === "long") return describeLong(rule, expiry);
-    return `${describeShort(expiry.part, expiry.age)} This one expires on ${formatUtcDay(expiry.time)}.`;
+    return `${describeShort(expiry.part, expiry.age)} The expiry date of this one is ${formatUtcDay(expiry.time)}.`;
   }
   const part = time === undefined ? findLastRemoval(parts, source) : findRemoval(parts, source, time);
   if (part === undefined) return describeLong(rule, { reason: "not listed", part });
@@ -53,7 +53,7 @@ function describeLong(
     case "part not listed":
       return `The long retention applies, unless you give ${part!.pattern} a short retention again: ${long}`;
     case "part dropped":
-      return `The long retention applies, because the event arrived after the whole month had expired: ${long}`;
+      return `The long retention applies, because the event arrived after its month had expired, or after a wrong clock had expired it: ${long}`;
     case "no part":
       return `The long retention applies, because the short one had not begun for the event's source and time: ${long}`;
     case "not listed":

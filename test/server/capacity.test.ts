@@ -98,7 +98,12 @@ test("says which events the short retention deletes and when, and that earlier o
       await tx.query({ text: `create table events.event_short_${id} ()` });
     }
   });
-  const shortPeriods = [11, 12].map((date) => ({ from: day(date), before: day(date + 1), bytes: GIB }));
+  const shortPeriods = [11, 12].map((date) => ({
+    pattern: "/api",
+    from: day(date),
+    before: day(date + 1),
+    bytes: GIB,
+  }));
   const retention = {
     drop: false,
     short: { days: 7, sources: ["/api", "/devices/*"] },

@@ -242,6 +242,14 @@ test("a new day table takes its rows from the late table, unless they are many",
   expect(await patternsById(db)).toEqual({});
 });
 
+test("the space of a late table counts towards the days of its events", async () => {
+  const db = await openTestDatabase();
+  await maintain(db, RULE, noonOf(10));
+  await append(db, ...[20, 25].map((day) => ({ id: `${day}`, source: "/api", time: noonOf(day) })));
+  const days = await measureShortDays(db);
+  expect(days.map(({ pattern, from }) => `${pattern} ${dayNumber(from)}`)).toEqual(["/api 20", "/api 25"]);
+});
+
 test("day tables do not pile up while they cannot be dropped", async () => {
   const db = await openTestDatabase();
   const rule = shortRule(7, "/a", "/b", "/c", "/d");

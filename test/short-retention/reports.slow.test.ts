@@ -250,7 +250,7 @@ test("weir status counts the telemetry that was imported into a month that has e
   await expect
     .poll(async () => (await runCli(site.weir, "status")).stdout.replaceAll(/\s+/g, " "), soon)
     .toContain(
-      "1 event of /devices/* has the long retention, because it arrived after the whole month had expired.",
+      "1 event of /devices/* has the long retention, because it arrived after the month had expired",
     );
 });
 

@@ -29,7 +29,7 @@ export async function expectForecasts(db: Database, model: Model, rule: Retentio
   expect(misreported).toEqual([]);
   for (const event of events.slice(-3)) {
     const due = dueTime(rule, event);
-    const day = /expires on (\S+)/.exec((await whereSays(db, event)) ?? "")?.[1];
+    const day = /of this one is (\S+)/.exec((await whereSays(db, event)) ?? "")?.[1];
     expect(day === undefined ? Infinity : Date.parse(day)).toBe(due);
   }
 

@@ -54,6 +54,7 @@ test.each([
 test("counts the space that the short retention frees, also of the days to come", () => {
   const now = START + 7 * DAY_MS;
   const shortPeriods = Array.from({ length: 7 }, (_, day) => ({
+    pattern: "/a",
     from: START + day * DAY_MS,
     before: START + (day + 1) * DAY_MS,
     bytes: 9,

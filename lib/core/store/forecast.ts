@@ -8,11 +8,16 @@ export interface SizedPeriod extends TimeSpan {
   readonly bytes: number;
 }
 
+/** One day of the sources that match a pattern, with its disk space. */
+export interface SizedShortDay extends SizedPeriod {
+  readonly pattern: string;
+}
+
 /** The confirmed rule, and the periods in PostgreSQL that it will remove, oldest first. */
 export interface RetentionPlan extends RetentionRule {
   readonly periods: readonly SizedPeriod[];
   /** The days that the short retention will remove, once for each source pattern. Their space is not part of `periods`. */
-  readonly shortPeriods?: readonly SizedPeriod[];
+  readonly shortPeriods?: readonly SizedShortDay[];
   /** The stored events of the short retention's sources that have the long retention. */
   readonly keptLonger?: readonly KeptLonger[];
 }

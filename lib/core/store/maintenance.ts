@@ -1,6 +1,6 @@
 import { type StoredEvent } from "../event.ts";
 import { type ShortRetention } from "../retention/rule.ts";
-import { type SizedPeriod } from "./forecast.ts";
+import { type SizedPeriod, type SizedShortDay } from "./forecast.ts";
 import { type OffsetRange, type PartitionRange } from "./log.ts";
 import { type TimeSpan } from "./periods.ts";
 
@@ -66,11 +66,6 @@ export interface ShortMaintenance<Tx> {
   cleanUp(sources: readonly string[], cutoff: Date, signal: AbortSignal): Promise<void>;
   /** Measures the days of the short parts that have events, oldest first, whether or not a rule still covers them. */
   measureDays(): Promise<readonly SizedShortDay[]>;
-}
-
-/** One day of the sources that match a pattern, with its disk space. */
-export interface SizedShortDay extends SizedPeriod {
-  readonly pattern: string;
 }
 
 /** How to remove a period. */

@@ -1,5 +1,5 @@
 import { covers } from "#core/retention/sources.ts";
-import { type SizedShortDay } from "#core/store/maintenance.ts";
+import { type SizedShortDay } from "#core/store/forecast.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { millisSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -22,6 +22,8 @@ import { dateOf, PARTITIONS } from "../partitions/catalog.ts";
 //
 // The number is the id of the part's row in consumer.short_part. A table's day is read from its name and not from its bounds,
 // so listing the tables takes no lock on them.
+
+const DAY_MS = 86_400_000;
 
 /** To attach a table beside a long or late table, PostgreSQL reads all of that one while storing waits. So it may have this size at most. */
 export const MAX_READ_BYTES: number = 128 * 1024 * 1024;
@@ -122,11 +124,31 @@ export async function endPartsAt(tx: Tx, partition: string, end: number): Promis
 }
 
 const MEASURE = `
-select pattern, ${millisSql("coalesce(day, ends - interval '24 hours')")} as from, ${millisSql("coalesce(day + interval '24 hours', ends)")} as before,
-  sum(pg_total_relation_size(leaf.oid))::float8 as bytes
-from ${PARTS}, lateral ${TABLES_OF_PART} where pg_relation_size(leaf.oid) > 0 group by 1, 2, 3 order by 2, 1`;
+select id, ${millisSql("day")} as day, pg_total_relation_size(leaf.oid)::float8 as bytes
+from ${PARTS}, lateral ${TABLES_OF_PART} where pg_relation_size(leaf.oid) > 0`;
 
-/** Implements `ShortMaintenance.measureDays`. A late table counts towards the last day of its part, because only then is it dropped. */
-export function measureShortDays(db: Database): Promise<readonly SizedShortDay[]> {
-  return read<SizedShortDay>(db, { text: MEASURE });
+/** Implements `ShortMaintenance.measureDays`. The space of a late table is shared equally among the days that have rows in it. */
+export async function measureShortDays(db: Database): Promise<readonly SizedShortDay[]> {
+  const tables = await read<{ id: number; day: number | null; bytes: number }>(db, { text: MEASURE });
+  const sized: SizedShortDay[] = [];
+  for (const part of await listAttachedParts(db.pool))
+    for (const { day, bytes } of tables.filter(({ id }) => id === part.id)) {
+      const days = day === null ? await listLateDays(db, part) : [day];
+      for (const from of days)
+        sized.push({ pattern: part.pattern, from, before: from + DAY_MS, bytes: bytes / days.length });
+    }
+  return sized.toSorted((a, b) => a.from - b.from);
+}
+
+/** The start of each day that has rows in a part's late table, oldest first. */
+async function listLateDays(db: Database, part: AttachedPart): Promise<readonly number[]> {
+  const { rows } = await db.pool.query<{ day: number }>({
+    text: `select ${millisSql("day")} as day from generate_series($1::timestamptz, $2::timestamptz, '24 hours') as day
+      where day <> all($3::timestamptz[]) and exists (
+        select from events.event
+        where ${sourceMatches([part.pattern])} and occurred_at >= day and occurred_at < day + interval '24 hours' offset 0)
+      order by 1`,
+    values: [new Date(part.from), new Date(part.before - 1), part.days.map((day) => new Date(day))],
+  });
+  return rows.map(({ day }) => day);
 }
