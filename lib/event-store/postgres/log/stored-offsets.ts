@@ -49,16 +49,26 @@ export async function areStored(
 
 const IN_RANGE = `events.event where topic = $1 and partition = $2 and "offset" >= $3 and "offset" < $4`;
 
+// The log index lacks the topic, and fetching each row for it reads a large table from disk many times over. But
+// events.rollup_era has a permanent row for every log partition that was ever stored. If they all have this topic, the index
+// alone has the answer. PostgreSQL runs only one of the two branches.
+const IS_ONLY_TOPIC = "(select bool_and(topic = $1) from events.rollup_era where partition = $2)";
+const IN_FIRST_LOG = `(
+  select "offset" from events.event where partition = $2 and "offset" >= $3 and "offset" < $4 and ${IS_ONLY_TOPIC}
+  union all
+  select "offset" from ${IN_RANGE} and ${IS_ONLY_TOPIC} is not true
+) as stored`;
+
 type RangeRow = Readonly<Record<"count" | "from" | "to", string>>;
 
 function storedRanges({ topic, partition, from, to, logSince }: PartitionRange) {
-  // A topic's first log needs no storing times. Each row is still fetched, because the index lacks the topic.
+  // A topic's first log needs no storing times.
   const isFirst = logSince === "-infinity";
   return {
     name: isFirst ? "stored-offsets.count" : "stored-offsets.count-since",
     text: `select count, lower(span) as from, upper(span) as to from (
         select count(*), range_agg(int8range("offset", "offset", '[]')) as spans
-        from ${IN_RANGE} ${isFirst ? "" : "and stored_at >= $5::timestamptz"}
+        from ${isFirst ? IN_FIRST_LOG : `${IN_RANGE} and stored_at >= $5::timestamptz`}
       ) as counted, unnest(spans) as span order by span`,
     values: [topic, partition, from, to, ...(isFirst ? [] : [logSince])],
   };
