@@ -18,7 +18,6 @@ import {
   measureShortDays,
 } from "#event-store/postgres/retention/catalog.ts";
 import { createDays } from "#event-store/postgres/retention/days.ts";
-import { changeParts, listDifferences } from "#event-store/postgres/retention/layout.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { inspectConnection, withOwnConnection } from "#postgres/db/sessions/connection.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -160,12 +159,11 @@ test("a month with other events gains a part for each new source at once, and it
   expect(await sumsFromGroups(db)).toEqual({ "/orders": [1, 1] });
 });
 
-test("a part is not added if an event of its source is stored after the comparison", async () => {
+test("several workers follow a change of the rule at once, and none fails", async () => {
   const db = await openTestDatabase();
-  const [difference] = await listDifferences(db, ["/api"], noonOf(10));
-  await append(db, { id: "between", source: "/api", time: noonOf(10) });
-  expect(await changeParts(db, difference!)).toBe(false);
-  expect([await listShortParts(db), await patternsById(db)]).toEqual([[], { between: null }]);
+  for (const rule of [RULE, shortRule(2, "/web"), KEEP_FOREVER])
+    await Promise.all([1, 2, 3].map(() => maintain(db, rule, noonOf(10))));
+  expect(await listShortParts(db)).toEqual([]);
 });
 
 test("a worker that was killed while it ended a month early leaves no constraint on a new day table", async () => {

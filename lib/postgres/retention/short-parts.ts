@@ -45,6 +45,15 @@ export async function readRetentionLayout(db: Database, signal?: AbortSignal): P
   return { rule: await readExpectedRule(db), parts: await listShortParts(db, signal) };
 }
 
+/** Lists the patterns of the dropped parts that have some time within a span. */
+export async function listDroppedPatterns(tx: Tx, { from, before }: TimeSpan): Promise<readonly string[]> {
+  const { rows } = await tx.query<{ pattern: string }>({
+    text: `select pattern from consumer.short_part where ends > $1 and starts < $2 and ${IS_DROPPED}`,
+    values: [new Date(from), new Date(before)],
+  });
+  return rows.map(({ pattern }) => pattern);
+}
+
 /** Records a new part, and returns its id. */
 export async function insertShortPart(tx: Tx, pattern: string, { from, before }: TimeSpan): Promise<number> {
   const { rows } = await tx.query<{ id: number }>({

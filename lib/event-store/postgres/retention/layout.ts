@@ -1,10 +1,9 @@
 import pg from "pg";
 
-import { type ShortPart } from "#core/retention/parts.ts";
 import { overlaps, rangeOf } from "#core/retention/sources.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { RollbackError, type Tx } from "#postgres/db/tx.ts";
-import { endShortPart, insertShortPart, listShortParts } from "#postgres/retention/short-parts.ts";
+import { endShortPart, insertShortPart, listDroppedPatterns } from "#postgres/retention/short-parts.ts";
 
 import { listPartitions, type Partition } from "../partitions/catalog.ts";
 import { changePartitions, lockEvents } from "../partitions/change.ts";
@@ -26,65 +25,89 @@ import {
 // A partition gains a part only while it has no event of that part's sources. A plain partition then becomes the long table of a
 // divided one, with the rows that it has. The current partition ends early if it cannot gain a part.
 
-/** How a partition differs from a list of source patterns. */
-export interface Difference {
-  readonly partition: Partition;
-  /** The patterns for which it can gain a part. */
-  readonly missing: readonly string[];
-  /** Its parts that are not on the list and have never been used. */
-  readonly unused: readonly AttachedPart[];
+/** What {@link updateParts} has done to a partition. */
+export interface Outcome {
+  readonly hasChanged: boolean;
   /** Whether it lacks a part that it cannot gain. */
   readonly isBlocked: boolean;
 }
 
-/** Compares each current and future partition with a list of source patterns, oldest first. */
-export async function listDifferences(
+/** How a partition differs from a list of source patterns. */
+interface Difference extends Pick<Outcome, "isBlocked"> {
+  /** The patterns for which it can gain a part. */
+  readonly missing: readonly string[];
+  /** Its parts that are not on the list and have never been used. */
+  readonly unused: readonly AttachedPart[];
+  readonly keepsPart: boolean;
+}
+
+/** Lists the current and future partitions that do not have exactly one part for each of some source patterns, oldest first. */
+export async function listOutdated(
   db: Database,
   sources: readonly string[],
   now: number,
-): Promise<readonly Difference[]> {
-  const attached = await listAttachedParts(db.pool);
-  if (attached.length === 0 && sources.length === 0) return [];
-  const dropped = (await listShortParts(db)).filter(({ isDropped }) => isDropped);
-  const differences: Difference[] = [];
-  for (const partition of await listPartitions(db.pool))
-    if (partition.before > now)
-      differences.push(await compare(db.pool, partition, sources, attached, dropped));
-  return differences;
+): Promise<readonly Partition[]> {
+  const parts = await listAttachedParts(db.pool);
+  if (parts.length === 0 && sources.length === 0) return [];
+  return (await listPartitions(db.pool)).filter(({ name, before }) => {
+    const patterns = parts.filter(({ partition }) => partition === name).map(({ pattern }) => pattern);
+    return before > now && new Set(patterns).symmetricDifference(new Set(sources)).size > 0;
+  });
 }
 
-async function compare(
-  db: Pick<Tx, "query">,
+/**
+ * Drops a partition's unused parts, and adds those of some source patterns that it can gain.
+ *
+ * @throws a lock timeout if the tables stay in use.
+ */
+export async function updateParts(
+  db: Database,
   partition: Partition,
   sources: readonly string[],
-  attached: readonly AttachedPart[],
-  dropped: readonly ShortPart[],
-): Promise<Difference> {
-  const own = attached.filter((part) => part.partition === partition.name);
+): Promise<Outcome> {
+  const update = async (tx: Tx, existing: readonly Partition[]): Promise<Outcome> => {
+    const exists = existing.some(({ name }) => name === partition.name);
+    if (!exists) return { hasChanged: false, isBlocked: false };
+    // The constraint of a partition that is being ended early would stay behind on its long table.
+    if ((await listConstrained(tx)).includes(partition.name)) return { hasChanged: false, isBlocked: true };
+    const difference = await compare(tx, partition, sources);
+    const hasChanged = difference.missing.length + difference.unused.length > 0;
+    if (hasChanged) await applyDifference(tx, partition, difference);
+    return { hasChanged, isBlocked: difference.isBlocked };
+  };
+  try {
+    return await changePartitions(db, update);
+  } catch (error) {
+    if (!(error instanceof RollbackError)) throw error;
+    // An event was stored before the lock was granted. The next comparison finds it, and has one change less to make.
+    return updateParts(db, partition, sources);
+  }
+}
+
+async function compare(tx: Tx, partition: Partition, sources: readonly string[]): Promise<Difference> {
+  const own = (await listAttachedParts(tx)).filter((part) => part.partition === partition.name);
   const unused: AttachedPart[] = [];
   for (const part of own)
-    if (!sources.includes(part.pattern) && !part.hasExpiredTime && !(await hasEvents(db, partTable(part))))
+    if (!sources.includes(part.pattern) && !part.hasExpiredTime && !(await hasEvents(tx, partTable(part))))
       unused.push(part);
-  const staying = [
-    ...own.filter((part) => !unused.includes(part)),
-    ...dropped.filter(({ from, before }) => from < partition.before && before > partition.from),
-  ];
+  const staying = own.filter((part) => !unused.includes(part));
+  const taken = [...staying.map(({ pattern }) => pattern), ...(await listDroppedPatterns(tx, partition))];
   const lacking = sources.filter((pattern) => !own.some((part) => part.pattern === pattern));
+  const long = await findLongTable(tx, partition);
   const missing: string[] = [];
   for (const pattern of lacking) {
-    if (staying.some((part) => overlaps(part.pattern, pattern))) continue;
-    const long = await findLongTable(db, partition);
-    if (long.bytes <= MAX_READ_BYTES && !(await hasEvents(db, long.name, [pattern]))) missing.push(pattern);
+    if (long.bytes > MAX_READ_BYTES || taken.some((other) => overlaps(other, pattern))) continue;
+    if (!(await hasEvents(tx, long.name, [pattern]))) missing.push(pattern);
   }
-  return { partition, missing, unused, isBlocked: missing.length < lacking.length };
+  return { missing, unused, keepsPart: staying.length > 0, isBlocked: missing.length < lacking.length };
 }
 
 /** The table with a partition's events that are in no part. That is the partition itself, unless it is divided. */
 async function findLongTable(
-  db: Pick<Tx, "query">,
+  tx: Tx,
   { name }: Partition,
 ): Promise<{ readonly name: string; readonly bytes: number }> {
-  const { rows } = await db.query<{ name: string; bytes: number }>({
+  const { rows } = await tx.query<{ name: string; bytes: number }>({
     text: `select relname as name, pg_relation_size(oid)::float8 as bytes from pg_class
       where oid = coalesce((select partdefid from pg_partitioned_table where partrelid = $1::regclass), $1::regclass)`,
     values: [`events.${name}`],
@@ -92,35 +115,12 @@ async function findLongTable(
   return rows[0]!;
 }
 
-/**
- * Drops a partition's unused parts, and adds its missing ones. Returns false, with nothing changed, if an event or another
- * process has come between.
- *
- * @throws a lock timeout if the tables stay in use.
- */
-export async function changeParts(db: Database, difference: Difference): Promise<boolean> {
-  try {
-    await changePartitions(db, (tx, existing) => applyDifference(tx, existing, difference));
-    return true;
-  } catch (error) {
-    if (error instanceof RollbackError) return false;
-    throw error;
-  }
-}
-
+/** @throws RollbackError if an event has been stored since the comparison that rules out one of the changes. */
 async function applyDifference(
   tx: Tx,
-  existing: readonly Partition[],
-  { partition, missing, unused }: Difference,
+  partition: Partition,
+  { missing, unused, keepsPart }: Difference,
 ): Promise<void> {
-  const exists = existing.some(({ name }) => name === partition.name);
-  // The constraint of a partition that is being ended early would stay behind on its long table.
-  if (!exists || (await listConstrained(tx)).includes(partition.name)) throw new RollbackError();
-  const own = (await listAttachedParts(tx)).filter((part) => part.partition === partition.name);
-  const staying = own.filter((part) => !unused.some(({ id }) => id === part.id));
-  const isOverlapping = staying.some((part) => missing.some((pattern) => overlaps(part.pattern, pattern)));
-  if (isOverlapping || staying.length + unused.length !== own.length) throw new RollbackError();
-
   // Creating the tables takes a while, so it comes before the lock for which storing waits.
   const added: NewPart[] = [];
   for (const pattern of missing) added.push(await createPart(tx, pattern, partition));
@@ -131,8 +131,7 @@ async function applyDifference(
     await endShortPart(tx, part.id, part.from);
   }
   if (added.length > 0) await attachParts(tx, partition, added);
-  else if (staying.length === 0 && (await dropIfEmpty(tx, partition)))
-    await createPartitions(tx, [partition]);
+  else if (!keepsPart && (await dropIfEmpty(tx, partition))) await createPartitions(tx, [partition]);
 }
 
 type NewPart = Pick<AttachedPart, "id" | "pattern">;

@@ -16,7 +16,7 @@ import { measureShortDays } from "./catalog.ts";
 import { cleanUp, dropExpiredParts } from "./cleanup.ts";
 import { createDays } from "./days.ts";
 import { listExpiredDays, removeShortPeriod } from "./expire-short.ts";
-import { changeParts, listDifferences } from "./layout.ts";
+import { listOutdated, updateParts } from "./layout.ts";
 
 // lib/core/retention/expiry.ts follows one day of events through the files of this folder.
 //
@@ -64,20 +64,18 @@ export function createShortRetention({
   }
 
   /** Gives the partitions the short parts of the rule, as far as they can gain them. Returns whether the current one cannot. */
-  async function updateParts(rule: ShortRetention | undefined, now: number): Promise<boolean> {
+  async function updatePartitions(rule: ShortRetention | undefined, now: number): Promise<boolean> {
     const sources = rule?.sources ?? [];
-    const differences = await listDifferences(db, sources, now);
-    if (differences.length === 0 || (await isMoving())) return false;
-    const due = differences.filter(({ missing, unused }) => missing.length + unused.length > 0);
-    for (const difference of due)
-      if (await changeParts(db, difference))
-        log.info("Table partition changed", {
-          partition: difference.partition.name,
-          shortSources: sources.join(","),
-        });
-    // An event may have come between.
-    const left = due.length === 0 ? differences : await listDifferences(db, sources, now);
-    return left.some(({ partition, isBlocked }) => isBlocked && partition.from <= now);
+    const outdated = await listOutdated(db, sources, now);
+    if (outdated.length === 0 || (await isMoving())) return false;
+    let isCurrentBlocked = false;
+    for (const partition of outdated) {
+      const { hasChanged, isBlocked } = await updateParts(db, partition, sources);
+      if (hasChanged)
+        log.info("Table partition changed", { partition: partition.name, shortSources: sources.join(",") });
+      if (isBlocked && partition.from <= now) isCurrentBlocked = true;
+    }
+    return isCurrentBlocked;
   }
 
   /** An attempt reads the whole partition, so it is repeated only after an hour, or for another rule. */
@@ -92,11 +90,11 @@ export function createShortRetention({
     const { short: rule } = await readExpectedRule(db);
     const now = await readClock();
     await takeBackShortExpiry(db, now);
-    const isBlocked = await updateParts(rule, now);
+    const isBlocked = await updatePartitions(rule, now);
     if (rule === undefined) return;
     if (isBlocked && mayEndEarly(rule, now)) {
       await endPartitionEarly(db, new Date(now), log, undefined, true);
-      await updateParts(rule, now);
+      await updatePartitions(rule, now);
     }
     warnAboutSkipped(await createDays(db, rule, now));
   }
