@@ -44,6 +44,6 @@ export function grown<T extends NumberArray>(array: T, length: number): T {
 }
 
 /** Empties arrays, and frees their memory at once. The garbage collector might leave it until after the next call. */
-export function free(...arrays: readonly NumberArray[]): void {
-  for (const { buffer } of arrays) if (!buffer.detached) buffer.transfer(0);
+export function free(...arrays: readonly ArrayBufferView[]): void {
+  for (const { buffer } of arrays) if (buffer instanceof ArrayBuffer && !buffer.detached) buffer.transfer(0);
 }

@@ -9,6 +9,8 @@ import { aggregateEvents } from "#event-store/postgres/search/aggregate.ts";
 import { facetEvents } from "#event-store/postgres/search/facets.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { cacheOf } from "#event-store/postgres/search/row-groups/cache.ts";
+import { listGroups } from "#event-store/postgres/search/row-groups/list.ts";
+import { loadGroups } from "#event-store/postgres/search/row-groups/load.ts";
 import { countEvents, histogramEvents } from "#event-store/postgres/search/summaries.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
 
@@ -193,4 +195,36 @@ test("an aggregation of a value that hardly occurs loads no groups, although the
     exact: 0,
     minutes: 0,
   });
+});
+
+test("an evicted group is emptied, but not while a query is using it", async () => {
+  await using db = openDatabase(suite.url);
+  const range = { from: NOW - DAY_MS, before: NOW };
+  const { groups } = (await listGroups(db, { range, maxUngrouped: UNGROUPED_EVENTS }, undefined))!;
+  const load = () => loadGroups(db, groups, () => ({ parts: ["type"], times: "exact" }), undefined);
+  const [first, second] = [load(), load()];
+  const [{ group }] = (await first.next()).value;
+  const { codes } = group.columns.get("type");
+  await second.next();
+  cacheOf(db).resize(0);
+  await first.return(undefined);
+  expect([codes.length, group.times.length]).toEqual([group.events, group.events]);
+  await second.return(undefined);
+  expect([codes.length, group.times.length, group.columns.size]).toEqual([0, 0, 0]);
+});
+
+test("concurrent summaries are exact while they evict each other's groups", async () => {
+  await using db = openDatabase(suite.url);
+  cacheOf(db).resize(500_000);
+  const queries = ["tags:a", "data.amount > 300", "severity >= WARN"].map((text) =>
+    queryOf(`${text} time >= now-30d`),
+  );
+  const facets = queries.map((query) => facetEvents(db, { ...query, ...LIMITS, fields: FIELDS }));
+  const histograms = queries.map((query) => histogramEvents(db, query));
+  expect(await Promise.all([...facets, ...histograms])).toEqual(
+    await Promise.all([
+      ...queries.map((query) => facetsInSql(db, query, FIELDS)),
+      ...queries.map((query) => histogramInSql(db, query)),
+    ]),
+  );
 });

@@ -54,7 +54,8 @@ export async function findInCache(
 
   let total = 0;
   await forEachInTurns(cached, signal, (group) => {
-    if (total > limit) return;
+    // The group may have been evicted and emptied meanwhile.
+    if (total > limit || !hasPart(group, "subject")) return;
     const rows = rowsWith(results, group.columns.get("subject")!.codes);
     found.set(group.id, rows.map(millisIn(group)));
     total += rows.length;

@@ -39,7 +39,8 @@ export interface Loaded<T> {
 
 /**
  * Yields groups in batches, in the given order. It reads and caches what the cache lacks. Only the groups of one batch are
- * sure to share their dictionaries.
+ * sure to share their dictionaries. A group must not be used after the next batch is requested, because the cache may then
+ * empty it.
  */
 export async function* loadGroups<T extends GroupToLoad>(
   db: Database,
@@ -52,21 +53,27 @@ export async function* loadGroups<T extends GroupToLoad>(
     const cache = cacheOf(db);
     const pending = takeForStatement(groups.slice(start, start + MAX_GROUPS), cache, wantedOf);
     start += pending.length;
+    using holds = new DisposableStack();
+    for (const { hold } of pending) holds.use(hold);
     const areAllCached = pending.every(({ cached, wanted }) => isComplete(cached, wanted));
     if (areAllCached) {
       yield pending.map(({ listed, cached }) => ({ listed, group: cached }));
       continue;
     }
     await readMissing(db, pending, signal);
-    while (pending.length > 0) yield await decodeBatch(pending, cache);
+    while (pending.length > 0) {
+      using batchHolds = new DisposableStack();
+      yield await decodeBatch(pending, cache, batchHolds);
+    }
   }
 }
 
-/** A group on its way to a batch. It refers to the cached group, so that an eviction meanwhile loses no part. */
+/** A group on its way to a batch. It holds the cached group, so that an eviction meanwhile loses no part. */
 interface Pending<T> {
   readonly listed: T;
   readonly wanted: Wanted;
   readonly cached: CachedGroup | undefined;
+  readonly hold: Disposable | undefined;
   serialized?: SerializedGroup | undefined;
 }
 
@@ -86,7 +93,7 @@ function takeForStatement<T extends GroupToLoad>(
     const cached = cache.groups.get(listed.id);
     const wanted = wantedOf(listed);
     const { parts } = wanted;
-    taken.push({ listed, wanted, cached });
+    taken.push({ listed, wanted, cached, hold: cached && cache.hold(cached) });
     const unreadLists = parts.filter((part) => isListName(part) && !isLoaded(cached, part)).length;
     // Only the column itself says how many elements it has, so this is the most that it can have.
     const elements = Math.min(listed.events * MAX_EVENT_ELEMENTS, MAX_ELEMENTS);
@@ -127,14 +134,19 @@ async function readMissing<T extends GroupToLoad>(
   for (const each of incomplete) each.serialized = byId.get(each.listed.id);
 }
 
-/** Removes the groups of one batch from the start of `pending`, and decodes what was read of them. */
-async function decodeBatch<T>(pending: Pending<T>[], cache: GroupCache): Promise<readonly Loaded<T>[]> {
+/** Removes the groups of one batch from the start of `pending`, and decodes what was read of them. Their holds go to `holds`. */
+async function decodeBatch<T>(
+  pending: Pending<T>[],
+  cache: GroupCache,
+  holds: DisposableStack,
+): Promise<readonly Loaded<T>[]> {
   const batch: Loaded<T>[] = [];
   function* steps(): Generator<() => void> {
     let bytes = 0;
     while (pending.length > 0 && bytes < BATCH_BYTES) {
-      const { listed, wanted, cached, serialized } = pending.shift()!;
+      const { listed, wanted, cached, hold, serialized } = pending.shift()!;
       const group = cached ?? (serialized && cache.addGroup(serialized));
+      holds.use(hold ?? (group && cache.hold(group)));
       if (group !== undefined && serialized !== undefined) {
         const { times } = serialized;
         // A temporary group comes with its times anyway, and they are few.

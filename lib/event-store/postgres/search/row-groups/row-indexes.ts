@@ -51,12 +51,22 @@ export function filterByCode(
   const kept = SCRATCH;
   let count = 0;
   let all = 0;
-  for (let at = 0; at < length; at += 1) {
-    const row = rows[at]!;
-    const result = results[codes[row]!]!;
-    kept[count] = row;
-    count += result & 1;
-    all |= result;
+  // The first condition of a filter gets all rows, which need not be looked up.
+  if (length === codes.length) {
+    for (let row = 0; row < length; row += 1) {
+      const result = results[codes[row]!]!;
+      kept[count] = row;
+      count += result & 1;
+      all |= result;
+    }
+  } else {
+    for (let at = 0; at < length; at += 1) {
+      const row = rows[at]!;
+      const result = results[codes[row]!]!;
+      kept[count] = row;
+      count += result & 1;
+      all |= result;
+    }
   }
   return all < 0 ? undefined : kept.slice(0, count);
 }
