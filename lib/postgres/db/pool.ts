@@ -43,6 +43,8 @@ export interface Database extends AsyncDisposable {
   readonly loginMs: () => number;
   /** In a budget: the error with which a connection has just been refused for lack of slots. */
   readonly refusal?: () => Error | undefined;
+  /** In a budget: the same object for all pools that reach this PostgreSQL server, so that they can share a cache. */
+  readonly server?: object;
   /** The connection that every `read` uses, within `onOneConnection`. */
   readonly borrowed?: { readonly client: pg.PoolClient; shouldClose: boolean };
   /** Starts a transaction's span if it is sampled. Absent if tracing is off. */

@@ -128,6 +128,7 @@ function openServer(
         statementTimeoutMs: borrower.statementTimeoutMs,
         loginMs,
         refusal: allocator.refusal,
+        server: allocator,
         ...(options.tracer && { startSpan: spansOf(options.tracer, main.url) }),
         [Symbol.asyncDispose]: () => (pool.ending ? Promise.resolve() : pool.end()),
       });
