@@ -79,11 +79,13 @@ export function createShortRetention({
   }
 
   /** An attempt reads the whole partition, so it is repeated only after an hour, or for another rule. */
-  function mayEndEarly(rule: ShortRetention, now: number): boolean {
+  async function endCurrentPartition(rule: ShortRetention, now: number): Promise<void> {
     const sources = rule.sources.join();
-    if (lastAttempt?.sources === sources && Math.abs(now - lastAttempt.time) < HOUR_MS) return false;
+    if (lastAttempt?.sources === sources && Math.abs(now - lastAttempt.time) < HOUR_MS) return;
+    await endPartitionEarly(db, new Date(now), log, undefined, true);
+    // An attempt that throws has left its constraint behind, and must be repeated soon.
     lastAttempt = { sources, time: now };
-    return true;
+    await updatePartitions(rule, now);
   }
 
   async function prepare(): Promise<void> {
@@ -92,10 +94,7 @@ export function createShortRetention({
     await takeBackShortExpiry(db, now);
     const isBlocked = await updatePartitions(rule, now);
     if (rule === undefined) return;
-    if (isBlocked && mayEndEarly(rule, now)) {
-      await endPartitionEarly(db, new Date(now), log, undefined, true);
-      await updatePartitions(rule, now);
-    }
+    if (isBlocked) await endCurrentPartition(rule, now);
     warnAboutSkipped(await createDays(db, rule, now));
   }
 
