@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
-import { append, maintain, noonOf, openTestDatabase } from "../short-retention/fixture.ts";
+import { append, maintain, noonOf, openTestDatabase } from "../support/short-retention.ts";
 import { blocksOf } from "../support/markdown.ts";
 import { shortRule } from "../support/retention.ts";
 

@@ -9,7 +9,7 @@ import { createSubscription } from "#postgres/subscriptions/store.ts";
 import { checkExpectedRetention } from "../../server/expectations/retention.ts";
 import { checkExpectations } from "../../workers/expectations/check.ts";
 import { createRuleConsent } from "../../workers/retention/consent.ts";
-import { append, DAY_MS, maintain, noonOf, openTestDatabase } from "../short-retention/fixture.ts";
+import { append, DAY_MS, maintain, noonOf, openTestDatabase } from "../support/short-retention.ts";
 import { startCommand } from "../support/cli/command.ts";
 import { readStatus } from "../support/cli/status.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";

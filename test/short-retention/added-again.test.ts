@@ -8,7 +8,15 @@ import { confirmRule } from "#postgres/retention/confirmed-rule.ts";
 import { describeRetentionOf } from "../../server/retention/where.ts";
 import { confirmRetention } from "../../server/retention/confirm.ts";
 import { shortRule } from "../support/retention.ts";
-import { append, DAY_MS, maintain, MONTH, noonOf, openTestDatabase, storedEvents } from "./fixture.ts";
+import {
+  append,
+  DAY_MS,
+  maintain,
+  MONTH,
+  noonOf,
+  openTestDatabase,
+  storedEvents,
+} from "../support/short-retention.ts";
 
 /** Confirms a rule, and returns what the operator was told before. */
 async function confirm(db: Database, own: RetentionRule): Promise<string> {

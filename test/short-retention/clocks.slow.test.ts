@@ -22,7 +22,7 @@ import {
   openTestDatabase,
   storedEvents,
   whereSays,
-} from "./fixture.ts";
+} from "../support/short-retention.ts";
 
 // The short retention under outages, future events, wrong clocks and workers that disagree.
 

@@ -24,7 +24,7 @@ import {
   openTestDatabase,
   storedEvents,
   sumsFromGroups,
-} from "./fixture.ts";
+} from "../support/short-retention.ts";
 
 const RULE = shortRule(2, "/api", "/devices/*");
 const NEVER = new AbortController().signal;

@@ -40,7 +40,7 @@ import {
   openTestDatabase,
   storedEvents,
   sumsFromGroups,
-} from "./fixture.ts";
+} from "../support/short-retention.ts";
 
 const pgRestore = findProgram("--version", ["pg_restore"]);
 const RULE = shortRule(2, "/api", "/devices/*");

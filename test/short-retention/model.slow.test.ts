@@ -27,7 +27,14 @@ import { openDatabase } from "../support/postgres/fixture.ts";
 import { createRandom, type Random } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { shortRule } from "../support/retention.ts";
-import { DAY_MS, HOUR_MS, maintain, MONTH, storedEvents, sumsFromGroups } from "./fixture.ts";
+import {
+  DAY_MS,
+  HOUR_MS,
+  maintain,
+  MONTH,
+  storedEvents,
+  sumsFromGroups,
+} from "../support/short-retention.ts";
 import { Model, type ModelEvent, type Run } from "./model.ts";
 import { expectForecasts, expectNothingAhead, expectRemovalsKnown } from "./reports.ts";
 

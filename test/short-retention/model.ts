@@ -1,6 +1,6 @@
 import { type RetentionRule } from "#core/retention/rule.ts";
 
-import { DAY_MS } from "./fixture.ts";
+import { DAY_MS } from "../support/short-retention.ts";
 
 // A plain model of the short retention. It knows no tables, and uses none of Weir's rules:
 //

@@ -14,7 +14,7 @@ import { type Clients, createClients, rejectionOf } from "../support/server/clie
 import { sketch, toMessage } from "../support/server/events.ts";
 import { type Installation, startInstallation } from "../support/server/tenant-installation.ts";
 import { shortRule } from "../support/retention.ts";
-import { DAY_MS, maintain, MONTH, noonOf } from "./fixture.ts";
+import { DAY_MS, maintain, MONTH, noonOf } from "../support/short-retention.ts";
 
 // What Weir tells its users after the short retention has removed an old reading, and kept an order of the same day.
 

@@ -11,7 +11,7 @@ import { readRetentionLayout } from "#postgres/retention/short-parts.ts";
 import { findKeptSince } from "../../server/retention/kept-since.ts";
 import { floorFor } from "../../server/tail/floor.ts";
 import { createMeasurePlan } from "../../workers/retention/plan.ts";
-import { listOverlaps, whereSays } from "./fixture.ts";
+import { listOverlaps, whereSays } from "../support/short-retention.ts";
 import { dueTime, matches, type Model, type ModelEvent } from "./model.ts";
 
 // Compares what Weir says with the model. The model's `dueTime` also decides what each run must remove, so whatever is said here is

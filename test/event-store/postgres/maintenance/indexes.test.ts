@@ -6,7 +6,7 @@ import { dayTable, listAttachedParts } from "#event-store/postgres/retention/cat
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { maintain, noonOf, openTestDatabase } from "../../../short-retention/fixture.ts";
+import { maintain, noonOf, openTestDatabase } from "../../../support/short-retention.ts";
 import { shortRule } from "../../../support/retention.ts";
 
 const TERMS = "{fastupdate=on,gin_pending_list_limit=65536}";

@@ -17,10 +17,10 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { describeRetentionOf } from "../../server/retention/where.ts";
 import { retentionTask } from "../../workers/retention/task.ts";
-import { createTestDatabase } from "../support/database.ts";
-import { silentLogger } from "../support/logger.ts";
-import { persistBatch } from "../support/persist.ts";
-import { type EventSketch, openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
+import { createTestDatabase } from "./database.ts";
+import { silentLogger } from "./logger.ts";
+import { persistBatch } from "./persist.ts";
+import { type EventSketch, openDatabase, sketchEvent } from "./postgres/fixture.ts";
 
 export const HOUR_MS = 3_600_000;
 export const DAY_MS = 86_400_000;
