@@ -29,8 +29,8 @@ const BUSY_BYTES = 256 * 1024;
 const MIN_MERGE_BYTES = BUSY_BYTES / 2;
 const MAX_SKIPPED_ROUNDS = 4;
 
-/** A merge that takes longer is followed by one that pauses storing. Each timeout wastes a fraction of a second of work. */
-const MERGE_TIMEOUT_MS = 5_000;
+/** A merge that takes longer than this many intervals is followed by one that pauses storing. Each timeout wastes a fraction of a second of work. */
+const MERGE_TIMEOUT_FACTOR = 5;
 /** What a typical event adds to a pending list. */
 const TYPICAL_BYTES_PER_RECORD = 1024;
 
@@ -82,7 +82,7 @@ export function createIndexTerms({ db, telemetry, log, intervalMs = 1_000 }: Ind
   async function mergeAll(signal: AbortSignal): Promise<Merged> {
     // A paused writer has the same statement timeout, and needs some of it for its own work.
     const maxTimeoutMs = statementTimeoutOf(db) / 2;
-    let timeoutMs = Math.min(MERGE_TIMEOUT_MS, maxTimeoutMs);
+    let timeoutMs = Math.min(MERGE_TIMEOUT_FACTOR * intervalMs, maxTimeoutMs);
     let pausesStoring = false;
     while (!signal.aborted) {
       const result = await mergeTerms(db, { timeoutMs, pausesStoring });

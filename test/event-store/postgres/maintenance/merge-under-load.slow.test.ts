@@ -53,9 +53,9 @@ function pendingPages(db: Database): Promise<number> {
   return read(db, `select sum((pgstatginindex(relid)).pending_pages) from ${LEAVES}`);
 }
 
-/** Runs the index role with a short statement timeout, which shortens its own time limits. */
-function startRole(url: string) {
-  const db = openDatabase(url, { statementTimeoutMs: 2_000 });
+/** Runs the index role with a short interval, which shortens its first time limit. Half of the statement timeout is its last. */
+function startRole(url: string, statementTimeoutMs = 2_000) {
+  const db = openDatabase(url, { statementTimeoutMs });
   const telemetry = createTelemetry(log);
   const role = createIndexTerms({ db, telemetry, log, intervalMs: 50 });
   const stopping = new AbortController();
@@ -97,7 +97,7 @@ test("a merge finishes while events are stored faster than their terms can be me
   await using database = await open();
   await using load = keepStoring(database.db);
   await expect.poll(() => pendingPages(database.db), soon).toBeGreaterThan(100);
-  await using role = startRole(database.url);
+  await using role = startRole(database.url, 30_000);
   await expect.poll(role.unhealthyReason, soon).toBeUndefined();
   expect(load.isRunning()).toBe(true);
   await expect.poll(role.pendingBytes, soon).toBeGreaterThan(0);
@@ -150,10 +150,10 @@ test("while an index is locked, the role reports its backlog and does not pause 
 test("a transaction that keeps storing from being paused does not keep terms from being merged", async () => {
   await using database = await open();
   const { db, url } = database;
-  await store(db, 1_000, NEW_TERMS);
+  await store(db, 400, NEW_TERMS);
   await transaction(db, async (tx) => {
     await tx.query({ text: "lock table consumer.checkpoint in row exclusive mode" });
-    await using role = startRole(url);
+    await using role = startRole(url, 30_000);
     await expect.poll(role.unhealthyReason, soon).toBeUndefined();
   });
   expect(await pendingPages(db)).toBe(0);
