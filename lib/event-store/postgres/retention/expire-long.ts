@@ -6,7 +6,7 @@ import { type Tx } from "#postgres/db/tx.ts";
 import { raiseFloor } from "../log/floor.ts";
 import { recordLastReceived } from "../log/receive-time.ts";
 import { changePartitions, waitingLonger } from "../partitions/change.ts";
-import { isEmpty } from "../partitions/partitions.ts";
+import { hasEvents } from "./catalog.ts";
 
 /** A partition that was removed. An empty one is dropped even if the others are only detached. */
 export interface RemovedPartition {
@@ -48,7 +48,7 @@ export function removePartition(
     const values = [new Date(from), new Date(before)];
     await tx.query({ text: "delete from events.rollup where hour >= $1 and hour < $2", values });
     await tx.query({ text: "delete from events.row_group where day >= $1 and day < $2", values });
-    const hasRows = !(await isEmpty(tx, partition));
+    const hasRows = await hasEvents(tx, name);
     if (hasRows && !drop) return { name, outcome: "detached" };
     await tx.query({ text: `drop table events.${name}` });
     return { name, outcome: hasRows ? "dropped" : "empty" };

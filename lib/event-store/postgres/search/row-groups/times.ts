@@ -38,7 +38,7 @@ export function toMinuteRuns(times: Float64Array): MinuteRuns {
 }
 
 /**
- * Visits each stretch of `rows`, from the index `start` up to `end`, that is in one run. A minute may have several.
+ * Visits each range of `rows`, from the index `start` up to `end`, that is in one run. A minute may have several.
  *
  * @param rows Ascending, but a row may repeat.
  */
