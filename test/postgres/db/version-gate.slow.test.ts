@@ -2,6 +2,7 @@ import pg from "pg";
 import { expect, it } from "vitest";
 
 import { FEATURE_LEVEL, findOlderProcesses, MINIMUM } from "#postgres/db/version-gate.ts";
+import { raiseMinimumVersion } from "#postgres/schema/minimum-version.ts";
 
 import { createOwnedDatabase, queryOnce } from "../../support/postgres/owned-database.ts";
 import { openDatabase, useDatabase } from "../../support/postgres/fixture.ts";
@@ -93,4 +94,16 @@ it("tells the processes of another role apart, though not their address", async 
   await current.pool.query("select");
   await using worker = await connect(owned.superuserUrl, "weir workers");
   expect(await findOlderProcesses(db.pool)).toEqual([`a worker (backend pid ${worker.pid})`]);
+});
+
+it("raises the minimum version only once no older process is running", async () => {
+  const readVersion = async () =>
+    (await other.db.pool.query("select version from migration.minimum_version")).rows[0].version;
+  {
+    await using _worker = await connect(other.url, "weir workers", MINIMUM.level);
+    expect(await raiseMinimumVersion(other.db)).toBe(false);
+    expect(await readVersion()).toBe(MINIMUM.version);
+  }
+  await expect.poll(() => raiseMinimumVersion(other.db)).toBe(true);
+  expect(await readVersion()).toBe("0.15.0");
 });
