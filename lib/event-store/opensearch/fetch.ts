@@ -6,7 +6,7 @@ import { type IndexRow, listIndices } from "./catalog/indices.ts";
 import { type Cluster } from "./cluster.ts";
 import { documentId, toStoredEvent } from "./document.ts";
 import { type Found, type GetOptions, getDocuments } from "./get.ts";
-import { dayOf, indexOfDay } from "./index-ranges.ts";
+import { indexOfKey } from "./index-ranges.ts";
 
 /** Like `getDocuments`, by key. */
 export async function getByKeys(
@@ -16,7 +16,7 @@ export async function getByKeys(
   options?: GetOptions,
 ): Promise<readonly (Found | undefined)[]> {
   const addresses = keys.map((key) => {
-    const index = indexOfDay(indices, dayOf(key.occurredAt));
+    const index = indexOfKey(indices, key);
     return index && { index: index.name, id: documentId(key) };
   });
   const found = await getDocuments(

@@ -1,5 +1,6 @@
 import { floorMicros } from "#core/encoding/timestamp.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
+import { type FullKey } from "#core/store/writer.ts";
 import { type IndexRange } from "./catalog/indices.ts";
 
 /** The length of a day in microseconds. */
@@ -31,6 +32,14 @@ export function spanOf({ firstDay, endDay }: IndexRange): TimeSpan {
 /** The index that holds a day, if there is one. */
 export function indexOfDay<T extends IndexRange>(indices: readonly T[], day: number): T | undefined {
   return indices.find(({ firstDay, endDay }) => firstDay <= day && day < endDay);
+}
+
+/** The part of an event's key that chooses its index. */
+export type RoutingKey = Pick<FullKey, "occurredAt" | "source">;
+
+/** The index that has or takes the document with a key, if there is one. */
+export function indexOfKey<T extends IndexRange>(indices: readonly T[], key: RoutingKey): T | undefined {
+  return indexOfDay(indices, dayOf(key.occurredAt));
 }
 
 /**

@@ -8,7 +8,7 @@ import { type Cluster } from "../cluster.ts";
 import { type Document, documentId, toDocument } from "../document.ts";
 import { ClusterUnavailableError } from "../errors.ts";
 import { getDocuments } from "../get.ts";
-import { dayOf, indexOfDay, type Layout } from "../index-ranges.ts";
+import { dayOf, indexOfKey, type Layout } from "../index-ranges.ts";
 import { ensureIndices } from "../indices.ts";
 
 /**
@@ -23,8 +23,8 @@ export async function copyDocuments(
 ): Promise<void> {
   const days = documents.map(({ stored }) => dayOf(fullKeyOf(stored).occurredAt));
   const indices = await ensureIndices(cluster, db, layout, new Set(days));
-  const writes = documents.map((document, at) => ({
-    index: indexOfDay(indices, days[at]!)!.name,
+  const writes = documents.map((document) => ({
+    index: indexOfKey(indices, fullKeyOf(document.stored))!.name,
     id: documentId(fullKeyOf(document.stored)),
     document,
   }));

@@ -8,7 +8,7 @@ import { type Cluster } from "../cluster.ts";
 import { documentId, toDocument } from "../document.ts";
 import { ClusterUnavailableError } from "../errors.ts";
 import { getByKeys } from "../fetch.ts";
-import { dayOf, indexOfDay } from "../index-ranges.ts";
+import { indexOfKey } from "../index-ranges.ts";
 import { refresh } from "../refresh.ts";
 
 /** Limits how many payloads are in memory. */
@@ -27,9 +27,7 @@ export async function eraseEvents(cluster: Cluster, tx: Tx, keys: readonly Erase
       if (replaces === undefined) return [];
       const { stored, ...rest } = toDocument(replaces._source);
       const document = { ...rest, stored: toErased(stored, stored.eraseTime ?? key.eraseTime) };
-      return [
-        { index: indexOfDay(indices, dayOf(key.occurredAt))!.name, id: documentId(key), document, replaces },
-      ];
+      return [{ index: indexOfKey(indices, key)!.name, id: documentId(key), document, replaces }];
     });
     if ((await writeDocuments(cluster, writes)).includes(false))
       throw new ClusterUnavailableError("An event changed while it was being erased.");

@@ -11,7 +11,7 @@ import { commitLocated } from "../catalog/index-offsets.ts";
 import { type IndexRow, listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
 import { documentId, logOf } from "../document.ts";
-import { dayOf, indexOfDay, type Layout } from "../index-ranges.ts";
+import { dayOf, indexOfKey, type Layout } from "../index-ranges.ts";
 import { ensureIndices } from "../indices.ts";
 import { claimKeys } from "./idempotency-keys.ts";
 import { isSameRecord, markRestored, type Offer, writeOriginals } from "./originals.ts";
@@ -85,7 +85,8 @@ async function toWrites(
   const retries = await findTimelessRetries(db, events);
   const identified = events.map((event) => retries.get(event) ?? event);
   const firsts = await claimKeys(cluster, db, identified);
-  const days = new Set(identified.map((event) => dayOf((firsts.get(event) ?? fullKeyOf(event)).occurredAt)));
+  const keys = identified.map((event) => firsts.get(event) ?? fullKeyOf(event));
+  const days = new Set(keys.map(({ occurredAt }) => dayOf(occurredAt)));
   const indices = await ensureIndices(cluster, db, layout, days);
   // Storing times are compared with other times from PostgreSQL's clock, such as when a subscription was created.
   const storedAt = await databaseTime(db.pool);
@@ -95,11 +96,11 @@ async function toWrites(
       const stored = retries.get(event) ?? event;
       const first = firsts.get(stored);
       const key = first ?? fullKeyOf(stored);
-      const index = indexOfDay(indices, dayOf(key.occurredAt))!.name;
+      const index = indexOfKey(indices, key)!.name;
       return { index, id: documentId(key), document: { stored, storedAt, log }, first };
     });
   });
-  const used = [...days].map((day) => indexOfDay(indices, day)!);
+  const used = [...new Set(keys.map((key) => indexOfKey(indices, key)!))];
   return { offered, expirable: used.filter(({ endDay }) => endDay <= dayOf(storedAt)) };
 }
 
