@@ -1,3 +1,4 @@
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { parseEventName } from "#core/event-name.ts";
 import { PREVIEW_BYTES } from "#core/search/preview.ts";
@@ -41,6 +42,8 @@ export interface SearchServiceOptions
 }
 
 const MAX_PAGE_SIZE = 500;
+/** A caller who allows partial results wants an answer soon, even while storing is behind. */
+const PARTIAL_STORING_WAIT_MS = 500;
 
 /** Implements weir.v1.SearchService. */
 export function createSearchService(options: SearchServiceOptions): ServiceImpl<typeof SearchService> {
@@ -54,6 +57,9 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const size = readPageSize(request.pageSize, fields, MAX_PAGE_SIZE);
       const wanted = readSummaries(request.summaries, request.pageToken === "", fields);
       fields.throwIfInvalid();
+      const waits = request.waitForStoring && request.pageToken === "";
+      const maxWaitMs = request.allowPartial ? PARTIAL_STORING_WAIT_MS : undefined;
+      const storingBehind = waits && !(await options.waitForStoring(context.signal, maxWaitMs));
       const budgetMs = request.allowPartial ? options.budgetMs : undefined;
       const query = { ...requested, budgetMs, isInteractive: true };
       using work = abortable(context.signal);
@@ -82,6 +88,8 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
         ),
         ...(next && query.continueAt(next)),
         ...(await summarized),
+        searchTime: timestampFromMs(query.now),
+        storingBehind,
       };
     },
 

@@ -20,12 +20,12 @@ const FIRST_POLL_MS = 4;
 const MAX_POLL_MS = 200;
 
 /**
- * Waits until the events that have been accepted so far are stored. Resolves to false after five seconds, or if the log is
- * unavailable.
+ * Waits until the events that have been accepted so far are stored. Resolves to false after `maxWaitMs`, which is five
+ * seconds by default, or if the log is unavailable.
  *
  * @throws ConnectError STREAM_CAPACITY if too many calls are waiting.
  */
-export type WaitForStoring = (signal: AbortSignal) => Promise<boolean>;
+export type WaitForStoring = (signal: AbortSignal, maxWaitMs?: number) => Promise<boolean>;
 
 /** The first offset and the end of each partition. */
 type LogRanges = Awaited<ReturnType<Admin["logRanges"]>>;
@@ -84,12 +84,12 @@ export function createWaitForStoring(context: ServerContext): WaitForStoring {
     isPolling = false;
   }
 
-  return async (signal) => {
+  return async (signal, maxWaitMs = MAX_WAIT_MS) => {
     if (waiters.size >= MAX_WAITING) throw tooManyWaiting();
     const waiter: Waiter = { ...Promise.withResolvers<true>(), pauseMs: FIRST_POLL_MS };
     waiters.add(waiter);
     if (!isPolling) void poll();
-    const timeout = AbortSignal.timeout(MAX_WAIT_MS);
+    const timeout = AbortSignal.timeout(maxWaitMs);
     const limit = AbortSignal.any([signal, timeout]);
     onAbort(limit, () => waiter.reject(limit.reason));
     try {
@@ -107,7 +107,7 @@ function tooManyWaiting(): ConnectError {
   return toConnectError({
     code: Code.Unavailable,
     reason: "STREAM_CAPACITY",
-    message: "Too many exports and aggregations are waiting for accepted events to be stored. Retry later.",
+    message: "Too many calls are waiting for accepted events to be stored. Retry later.",
     retryAfterMs: MAX_WAIT_MS,
   });
 }

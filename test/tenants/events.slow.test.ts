@@ -100,10 +100,11 @@ test("a tenant's answers are the same whether or not other events exist", async 
   );
 }, 180_000);
 
-/** An answer as text, with only the length of opaque tokens, and without the times of accepting and storing. */
+/** An answer as text, with only the length of opaque tokens, and without the times of accepting, storing and searching. */
 function comparable(answer: unknown): string {
   return JSON.stringify(answer, function (this: object, name, value: unknown) {
-    if (name === "receiveTime" || (name === "time" && "station" in this)) return undefined;
+    if (name === "receiveTime" || name === "searchTime" || (name === "time" && "station" in this))
+      return undefined;
     if (["nextPageToken", "cursor", "etag"].includes(name)) return String(value).length;
     if (value instanceof Error) return [value.message, weirErrorOf(value)?.metadata];
     return typeof value === "bigint" ? String(value) : value;

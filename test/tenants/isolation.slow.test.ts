@@ -183,7 +183,9 @@ async function answer({ token }: TenantClients, method: DescMethod, request: Jso
       result instanceof Promise
         ? await result
         : ((await result[Symbol.asyncIterator]().next()).value as Message | undefined);
-    return JSON.stringify(first === undefined ? {} : toJson(method.output, first));
+    const json = first === undefined ? {} : toJson(method.output, first);
+    // The time of the call differs between any two answers.
+    return JSON.stringify(json, (name, value: unknown) => (name === "searchTime" ? undefined : value));
   } catch (error) {
     const { code, reason, message: text, metadata, violations } = weirErrorOf(error)!;
     return JSON.stringify({ error: { code, reason, text, metadata, violations } });

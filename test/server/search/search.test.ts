@@ -1,5 +1,6 @@
 /** @module-tag both-logs */
 import { toJson } from "@bufbuild/protobuf";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
@@ -89,6 +90,14 @@ describe("SearchEvents", () => {
   test("returns no token on a full last page", async () => {
     expect((await clients.search.searchEvents({ pageSize: 23 })).nextPageToken).toBe("");
     expect((await clients.search.searchEvents({ pageSize: 22 })).nextPageToken).not.toBe("");
+  });
+
+  test("says on every page when the first was requested", async () => {
+    const startedAt = Date.now();
+    const { searchTime, nextPageToken: pageToken } = await clients.search.searchEvents({ pageSize: 3 });
+    expect(timestampMs(searchTime!)).toBeGreaterThanOrEqual(startedAt);
+    expect(timestampMs(searchTime!)).toBeLessThanOrEqual(Date.now());
+    expect((await clients.search.searchEvents({ pageToken })).searchTime).toEqual(searchTime);
   });
 
   test("resumes at the same position after new events arrive", async () => {

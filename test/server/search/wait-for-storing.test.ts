@@ -41,7 +41,7 @@ test("1,000 calls can wait, another is refused at once, and a call that ends mak
   leaving.abort(new Error("left"));
   await expect(left).rejects.toThrow("left");
   waiting.push(wait(signal));
-  await expect(wait(signal)).rejects.toThrow("Too many exports and aggregations are waiting");
+  await expect(wait(signal)).rejects.toThrow("Too many calls are waiting");
 
   store();
   expect(await Promise.all(waiting)).toEqual(Array(MAX_WAITING).fill(true));
@@ -51,6 +51,7 @@ test("1,000 calls can wait, another is refused at once, and a call that ends mak
 test.each([
   // Fifty more wait in the tenant's own queue.
   ["aggregateEvents", DEFAULT_TENANT_LIMITS.searches + 50],
+  ["searchEvents", DEFAULT_TENANT_LIMITS.searches],
   ["exportEvents", 1],
 ] as const)("a tenant's limit on calls of %s leaves room for others to wait", async (method, allowed) => {
   const { wait, signal, store } = setUp();
