@@ -38,7 +38,7 @@ const GAP_COLUMNS = [
 function toText(stats: Stats, query: StatsQuery): string {
   const { by = [], latest } = query;
   const values = valueNamesOf(query);
-  const formats = values.map((name) => createValueFormat(name, [stats, ...stats.groups]));
+  const formats = values.map((name) => createValueFormat(name, [stats, ...stats.groups], query));
   const gaps = GAP_COLUMNS.filter(([name]) => stats[name] > 0);
   const titles = [
     ...by.map((name) => `${withoutControls(name)} `),

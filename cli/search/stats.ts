@@ -165,7 +165,7 @@ async function printStats(options: Options, filter = ""): Promise<number> {
   await output.write(STATS_FORMATS[format](stats, query, output.isTerminal));
   // The table has these itself.
   const gaps = format === "table" ? [] : describeGaps(stats, query, howToStartAt);
-  const warnings = [...gaps, ...describeAbsentFields(stats, by)];
+  const warnings = [...gaps, ...describeAbsentFields(stats, query)];
   if (isGroupingName(filter))
     warnings.push(`The filter searches for the text "${filter}". To group by it, write --by ${filter}.`);
   for (const warning of warnings) process.stderr.write(`Warning: ${withoutControls(warning)}\n`);

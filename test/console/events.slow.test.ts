@@ -13,6 +13,8 @@ import { expectAccessible, HOSTILE_HTML, screenshot } from "../support/console/f
 
 const { suite, openEvents, openEvent, storeTraffic } = useEvents();
 
+const HOUR_MS = 3_600_000;
+
 const clipboard = (page: Page): Promise<string> => page.evaluate("navigator.clipboard.readText()");
 async function exported(page: Page, format: string): Promise<string> {
   await button(page, "Export").click();
@@ -63,19 +65,158 @@ test("both formats of an export have the time as the producer wrote it", async (
   for (const format of ["CSV", "NDJSON"]) expect(await exported(page, format)).toContain(`"${time}"`);
 });
 
+/** Expects a time to be an hour before a moment that lies between `startedAt` and now. */
+function expectHourBefore(time: string | null | undefined, startedAt: number): void {
+  const end = Date.parse(time ?? "") + HOUR_MS;
+  expect(end).toBeGreaterThanOrEqual(startedAt);
+  expect(end).toBeLessThanOrEqual(Date.now());
+}
+
 test("an export has the page's rows although its time range has moved on, and is not offered during a live tail", async () => {
   await store(suite.weir, [{ id: "on-the-page", source: "/aging" }]);
-  const page = await openEvents({ filter: 'source = "/aging"', from: "now-5m" });
+  const startedAt = Date.now();
+  const page = await openEvents({ filter: 'source = "/aging"', from: "now-1h" });
   await untilTotal(page, 1);
-  await page.clock.setFixedTime(Date.now() + 3_600_000);
+  await store(suite.weir, [{ id: "late", source: "/aging", time: new Date(startedAt - 60_000) }]);
+  await page.clock.setFixedTime(Date.now() + HOUR_MS);
   const exporting = page.waitForRequest("**/ExportEvents");
-  expect(await exported(page, "CSV")).toContain("on-the-page");
-  // The server's clock cannot be moved, so this checks that the request reaches back by the hour that has passed.
-  const [, amount, unit] = /time >= now-(\d+)([sm])/.exec(String((await exporting).postDataBuffer()))!;
-  expect(Number(amount) / (unit === "s" ? 60 : 1)).toBeGreaterThanOrEqual(65);
+  expect((await exported(page, "CSV")).match(/on-the-page|late/g)).toEqual(["on-the-page"]);
+  // The server's clock cannot be moved, so this checks that the request has the start of the page's search.
+  expectHourBefore(/ time >= "(.+?)"/.exec(String((await exporting).postDataBuffer()))?.[1], startedAt);
 
   await page.getByRole("switch", { name: "Live" }).click();
   await expect.poll(() => button(page, "Export").getAttribute("aria-description")).toContain("live tail");
+});
+
+test("after a live tail, the page has the events that arrived, and its export has no others", async () => {
+  const source = "/arriving";
+  const send = (count: number) =>
+    store(
+      suite.weir,
+      Array.from({ length: count }, () => ({ source })),
+    );
+  await send(1);
+  const page = await openEvents({ filter: `source = "${source}"` });
+  await untilTotal(page, 1);
+  // The first search stays recent enough to be shown again.
+  await page.clock.setFixedTime(Date.now());
+  const live = page.getByRole("switch", { name: "Live" });
+  await live.click();
+  await button(page, "Pause").waitFor();
+  await send(150);
+
+  const total = panel(page, "Results").getByText(/^\d+ events?$/);
+  const counted = new AbortController();
+  const traffic = (async () => {
+    for (let sent = 0; sent < 500 && !counted.signal.aborted; sent += 1) await send(1);
+  })();
+  await live.click();
+  const shown = Number.parseInt((await total.textContent())!);
+  counted.abort();
+  await traffic;
+  expect(shown).toBeGreaterThan(150);
+
+  await send(5);
+  const searches: string[] = [];
+  page.on("request", (each) => void (each.url().endsWith("/SearchEvents") && searches.push(each.url())));
+  expect((await exported(page, "NDJSON")).trim().split("\n")).toHaveLength(shown);
+  await page.getByText(`Exported ${shown} events.`).waitFor();
+  expect(searches).toEqual([]);
+});
+
+test("a bar of the histogram leads to the part of its interval that was counted", async () => {
+  const start = Math.floor(Date.now() / HOUR_MS - 2) * HOUR_MS;
+  const offsets = [100, 300];
+  await store(
+    suite.weir,
+    offsets.map((ms) => ({ source: "/bar", time: new Date(start + ms) })),
+  );
+  const from = new Date(start + 200).toISOString();
+  const page = await openEvents({ filter: "source = /bar", from });
+  await untilTotal(page, 1);
+  await page.locator(".u-over").click();
+  await expect.poll(() => param(page, "to")).toBe(new Date(start + 1000).toISOString());
+  expect(param(page, "from")).toBe(from);
+});
+
+test("a group of a statistic leads to the events that were counted, whatever the time is now", async () => {
+  const time = new Date(Date.now() - 60_000);
+  const event = { source: "/counted", time };
+  await store(suite.weir, [event, event]);
+  const page = await openEvents({ filter: "source = /counted", from: "now-1h", stats: "1" });
+  await page.getByLabel("Group by").fill("15m");
+  await page.clock.setFixedTime(Date.now() + 600_000);
+  const startedAt = Date.now();
+  await button(page, "Calculate").click();
+  await page.getByText("2 events in 1 group").waitFor();
+  await store(suite.weir, [event]);
+  await page.getByRole("table", { name: "Groups" }).getByRole("link").click();
+  expectHourBefore(param(page, "from"), startedAt);
+  await untilTotal(page, 2);
+});
+
+test("a chart of a statistic draws the highest series or those that are chosen, above exact totals", async () => {
+  // The busier a route is, the faster it is.
+  const requests = Array.from({ length: 14 }, (_, route) =>
+    Array.from({ length: 15 - route }, (__, user) => ({
+      source: "/routes",
+      time: new Date(Date.now() - (1 + (user % 2)) * HOUR_MS),
+      data: JSON.stringify({ route: `/r${route}`, ms: 100 * (route + 1), user }),
+    })),
+  ).flat();
+  await store(suite.weir, requests);
+  const form = { by: "hour", by2: "data.route", percentile_of: "data.ms", percentiles: "95" };
+  const page = await openEvents({ filter: "source = /routes", stats: "1", distinct: "data.user", ...form });
+  const dialog = page.getByRole("dialog");
+  const drawn = () => dialog.locator(".legend > span").allTextContents();
+  await page.getByRole("img", { name: "p95 by hour" }).waitFor();
+  expect(await drawn()).toEqual(["/r13", "/r12", "/r11", "/r10", "/r9", "/r8"]);
+  const totals = () => dialog.locator(".stats-total > *").allTextContents();
+  expect(await totals()).toEqual(["Total", "119", "1,200", "15"]);
+
+  await dialog.getByText("Choose series").click();
+  await dialog.getByRole("checkbox", { name: "/r12" }).click();
+  await dialog.getByRole("checkbox", { name: "/r0" }).click();
+  await screenshot(page, "stats-series");
+  await expectAccessible(page);
+  await page.reload();
+  await expect.poll(drawn).toEqual(["/r13", "/r11", "/r10", "/r9", "/r8", "/r0"]);
+  await button(page, "Show the highest").click();
+  await button(dialog, "Events").click();
+  await expect.poll(drawn).toEqual(["/r0", "/r1", "/r2", "/r3", "/r4", "/r5", "8 others"]);
+
+  await page.getByLabel("Limit").fill("3");
+  await button(page, "Calculate").click();
+  await expect.poll(totals).toEqual(["Total of all 28 groups", "119", "1,200", "15"]);
+  await dialog.getByText("The chart has only the groups within the limit.").waitFor();
+  await page.setViewportSize({ width: 390, height: 844 });
+  await dialog.locator(".stats-total").scrollIntoViewIfNeeded();
+  await screenshot(page, "stats-series-390");
+});
+
+test("the form of a statistic warns of a misspelt field, outlasts its dialog, and opens only when asked", async () => {
+  await store(suite.weir, [{ source: "/spelling", data: '{"currency": "EUR"}' }]);
+  const page = await openEvents({ filter: "source = /spelling", stats: "1" });
+  await page.getByLabel("Group by").fill("data.curency");
+  await page.getByText("Show each group's latest event").click();
+  await button(page, "Done").click();
+  await button(page, "Group and sum").click();
+  expect.soft(await page.getByLabel("Group by").inputValue()).toBe("data.curency");
+
+  await page.getByLabel("Group by").fill("data.curency");
+  await page.getByLabel("Show each group's latest event").check();
+  await button(page, "Calculate").click();
+  const latest = page.getByRole("table", { name: "Groups" }).locator("td").getByRole("link");
+  await latest.waitFor();
+  expect
+    .soft(await page.getByRole("dialog").textContent())
+    .toContain("No matching event has a value in data.curency.");
+
+  await latest.click();
+  await panel(page, "Payload").getByRole("button", { name: "currency" }).click();
+  await page.getByRole("menuitem", { name: "Show matching events" }).click();
+  expect([...new URL(page.url()).searchParams.keys()]).toEqual(["filter"]);
+  await untilTotal(page, 1);
 });
 
 describe("the Events page", () => {
@@ -108,7 +249,7 @@ describe("the Events page", () => {
       [
         ["EUR", "2", "12,345,678,901,234,567,890.3"],
         [HOSTILE_HTML, "1", "1,000,000,000,000,000,000.0"],
-        ["(none)", "1", "0.01 missing"],
+        ["(none)", "1", "–1 missing"],
         ["USD", "2", "-4,000,000,000,000,000,000.01 not numeric"],
       ].flat(),
     );
@@ -424,7 +565,7 @@ test("the live tail holds still while it is read, and misses nothing across a se
   await expectAccessible(page);
 });
 
-test("the live tail says so while storing is behind", async () => {
+test("the live tail and a search say so while storing is behind", async () => {
   const weir = createWeirClient({ baseUrl: suite.weir.baseUrl, token: await suite.weir.token() });
   const { consumers } = await weir.admin();
   const name = `consumers/${suite.weir.group}`;
@@ -437,6 +578,8 @@ test("the live tail says so while storing is behind", async () => {
     await weir.publish({ source: "/delayed", type: "com.example.test" });
     await status.getByText("Delayed").waitFor({ timeout: 30_000 });
     expect(await page.getByText("Storing is behind").count()).toBe(1);
+    const searched = await openEvents({ filter: 'source = "/delayed"' });
+    await searched.getByText("Storing was behind during this search").waitFor();
   } finally {
     await consumers.resumeConsumer({ name });
   }

@@ -31,13 +31,17 @@ async function watchForExpiry<T>(call: () => Promise<T>): Promise<T> {
 /** A read that exceeded a limit waits this long at most. A longer delay is shown instead. */
 const MAX_SILENT_WAIT_MS = 3000;
 
-/** The cache of all queries. Every successful mutation refreshes what is on screen. */
+/** The cache of all queries. A successful mutation refreshes what is on screen, unless its `meta` has `changesNothing`. */
 export const queryClient: QueryClient = new QueryClient({
   // A page must not go on showing what has been deleted, or offer actions on it.
   queryCache: new QueryCache({
     onError: (error, query) => isNotFound(error) && query.setState({ data: undefined }),
   }),
-  mutationCache: new MutationCache({ onSuccess: () => void queryClient.invalidateQueries() }),
+  mutationCache: new MutationCache({
+    onSuccess(_data, _variables, _result, { meta }) {
+      if (!meta?.["changesNothing"]) void queryClient.invalidateQueries();
+    },
+  }),
   defaultOptions: {
     queries: {
       // Weir may be on this machine, so being offline is no reason to pause.

@@ -2,7 +2,7 @@ import { Braces, Columns3, Copy, ListFilter, ListX } from "lucide-react";
 import { type ReactNode } from "react";
 import { useLocation } from "wouter";
 
-import { lastSearch, viewOf } from "../events/view.ts";
+import { lastSearch, viewOf, viewParamsOf } from "../events/view.ts";
 import { not, problemsOf, withCondition } from "../filter/conditions.ts";
 import { href, type Params } from "../lib/url-state.ts";
 import { Menu, MenuItem } from "../ui/menu.tsx";
@@ -36,7 +36,7 @@ function Actions({ field, condition, text }: Omit<ValueMenuProps, "children">) {
   const params = new URLSearchParams(lastSearch.get() ?? "from=all");
   const { filter, columns } = viewOf(params);
   const search = (changes: Params): void =>
-    navigate(href("/events", { ...Object.fromEntries(params), ...changes }));
+    navigate(href("/events", { ...viewParamsOf(params), ...changes }));
   const matching = condition();
   const problem = problemsOf(matching)[0]?.message;
   return (

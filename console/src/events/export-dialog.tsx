@@ -13,9 +13,9 @@ import { FormError } from "../ui/forms/form-error.tsx";
 import { Time } from "../ui/time.tsx";
 import { toast } from "../ui/toast.tsx";
 import { csvRecord } from "./csv.ts";
-import { requestOf, search } from "./queries.ts";
+import { requestOf, search, useSearchTime } from "./queries.ts";
 import { cellText, rowMaker } from "./rows.ts";
-import { filterAsOf } from "./selection.ts";
+import { viewAsOf } from "./selection.ts";
 import { type View } from "./view.ts";
 
 /** The file is built in the browser's memory. */
@@ -34,23 +34,25 @@ interface ExportProgress {
 
 interface ExportDialogProps {
   readonly view: View;
-  /** When the search ran, in epoch milliseconds, or 0 if it has not answered. */
-  readonly searchedAt: number;
   readonly onClose: () => void;
 }
 
-/** Downloads all events that match a view. A range such as "Last 5 minutes" begins where it did for the page's search. */
-export default function ExportDialog({ view, searchedAt, onClose }: ExportDialogProps) {
+/** Downloads all events that matched a view when the page's search ran. */
+export default function ExportDialog({ view, onClose }: ExportDialogProps) {
+  const time = useSearchTime(view);
+  const searched = time === undefined ? view : viewAsOf(view, time.now);
   const [format, setFormat] = useState<Format>("ndjson");
   const [{ count, searchedTo }, setProgress] = useState<ExportProgress>({ count: 0 });
   const running = useRef<AbortController>(undefined);
   useEffect(() => () => running.current?.abort(), []);
   const { mutate, isPending, error, data } = useMutation({
+    meta: { changesNothing: true },
+    // The result is the whole file.
+    gcTime: 0,
     async mutationFn() {
       running.current = new AbortController();
       setProgress({ count: 0 });
-      const filter = filterAsOf(view, searchedAt === 0 ? 0 : Date.now() - searchedAt);
-      return await exportEvents(view, filter, format, running.current.signal, setProgress);
+      return await exportEvents(searched, format, running.current.signal, setProgress);
     },
     onSuccess({ file, exported, isComplete }) {
       download(file, `events.${format}`);
@@ -75,7 +77,7 @@ export default function ExportDialog({ view, searchedAt, onClose }: ExportDialog
       onSubmit={() => mutate()}
       footer={footer}
     >
-      <CodeBlock label="Filter" text={requestOf(view).filter || "All events"} />
+      <CodeBlock label="Filter" text={requestOf(searched).filter || "All events"} />
       <div className="row">
         <Segmented
           label="Format"
@@ -107,7 +109,6 @@ export default function ExportDialog({ view, searchedAt, onClose }: ExportDialog
 
 async function exportEvents(
   view: View,
-  filter: string,
   format: Format,
   signal: AbortSignal,
   onProgress: (progress: ExportProgress) => void,
@@ -125,7 +126,7 @@ async function exportEvents(
   try {
     // The server limits how long a stream lasts.
     const options = { signal: AbortSignal.any([signal, done.signal]), timeoutMs: 0 };
-    for await (const { events, searchedTo } of search.exportEvents({ ...requestOf(view), filter }, options)) {
+    for await (const { events, searchedTo } of search.exportEvents(requestOf(view), options)) {
       const part = new Blob(events.map(line));
       size += part.size;
       isComplete = size <= MAX_BYTES;

@@ -3,12 +3,13 @@ import { type ReactNode, useEffect, useRef, useState } from "react";
 
 import { messageOf } from "../api/errors.ts";
 import { session } from "../auth/session.ts";
+import { type ErasureChanges, erasureChanges } from "../erasures/changes.ts";
 import { formatCount, plural } from "../lib/format.ts";
 import { createStore, type Store, useStore } from "../lib/store.ts";
 import { Button } from "../ui/button.tsx";
 import { Badge, EmptyState, ErrorNotice, Notice } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
-import { useAddedColumns } from "./queries.ts";
+import { forgetSearches, useAddedColumns } from "./queries.ts";
 import { dataColumns } from "./rows.ts";
 import { EventTable } from "./table.tsx";
 import { createLiveTail, type LiveTail, MAX_TAIL_ROWS, type TailState } from "./tail.ts";
@@ -40,8 +41,9 @@ interface KeptTail {
   readonly lastShown: Store<TailState>;
 }
 
-function keptTail(filter: string): KeptTail {
-  const key = JSON.stringify([session.get()?.subject, filter]);
+/** The kept tail, or a new one if the user, the filter or `erasures` differs from that tail's. */
+function keptTail(filter: string, erasures: ErasureChanges): KeptTail {
+  const key = JSON.stringify([session.get()?.subject, filter, erasures]);
   if (kept?.key === key) return kept;
   const tail = createLiveTail(filter);
   const selection = createStore<string | undefined>(undefined);
@@ -51,7 +53,11 @@ function keptTail(filter: string): KeptTail {
 
 /** The live tail. Its rows hold still while the user points at them, selects one, scrolls or pauses. */
 export function LiveResults(props: LiveResultsProps) {
-  const { key, ...current } = keptTail(props.view.filter);
+  useEffect(forgetSearches, []);
+  // A tail that is being read starts over when an erasure ends, and not at each of its steps.
+  const [{ steps }] = useState(erasureChanges.get);
+  const { ends } = useStore(erasureChanges);
+  const { key, ...current } = keptTail(props.view.filter, { steps, ends });
   return <TailPanel key={key} {...props} {...current} />;
 }
 

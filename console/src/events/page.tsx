@@ -8,7 +8,7 @@ import { useMissingScope, useReadableTypes } from "../auth/session.ts";
 import { SendButton } from "../event/send-button.tsx";
 import { problemsOf, requiredTenant, withTenant } from "../filter/conditions.ts";
 import { FilterBox } from "../filter/filter-box.tsx";
-import { formatDuration } from "../lib/format.ts";
+import { formatDuration, toMs } from "../lib/format.ts";
 import { setParams, useParams } from "../lib/url-state.ts";
 import { TenantPicker } from "../tenants/picker.tsx";
 import { Button } from "../ui/button.tsx";
@@ -26,8 +26,9 @@ import { LiveResults } from "./live-results.tsx";
 import { countedSince, refreshEvents, requestOf, useSummaries } from "./queries.ts";
 import { Results } from "./results.tsx";
 import { SavedSearches } from "./saved-searches.tsx";
+import { viewAsOf } from "./selection.ts";
 import { TimePicker } from "./time-picker.tsx";
-import { lastSearch, rangedFilter, viewOf } from "./view.ts";
+import { lastSearch, rangedFilter, type View, viewOf } from "./view.ts";
 
 const ExportDialog = lazy(() => import("./export-dialog.tsx"));
 const SendToDialog = lazy(() => import("./send-to-dialog.tsx"));
@@ -122,7 +123,7 @@ export default function EventsPage() {
         </EmptyState>
       ) : (
         <div className="events-layout">
-          <VolumePanel query={volume} />
+          <VolumePanel view={view} query={volume} />
           {view.isLive ? (
             <LiveResults view={view} title="Live tail" controls={columnPicker} />
           ) : (
@@ -149,28 +150,36 @@ export default function EventsPage() {
       )}
       <Suspense>
         {isExporting && whyNotAll === undefined && (
-          <ExportDialog view={view} searchedAt={volume.dataUpdatedAt} onClose={() => setExporting(false)} />
+          <ExportDialog view={view} onClose={() => setExporting(false)} />
         )}
         {params.has("stats") && <StatsDialog view={view} expected={expected} />}
-        {isSending && (
-          <SendToDialog view={view} searchedAt={volume.dataUpdatedAt} onClose={() => setSending(false)} />
-        )}
+        {isSending && <SendToDialog view={view} onClose={() => setSending(false)} />}
       </Suspense>
     </Page>
   );
 }
 
-function VolumePanel({ query }: { readonly query: Loadable<SearchEventsResponse> }) {
+function VolumePanel({
+  view,
+  query,
+}: {
+  readonly view: View;
+  readonly query: Loadable<SearchEventsResponse>;
+}) {
   const histogram = query.data?.histogram;
   const data = useMemo(() => histogram && severityChartData(histogram), [histogram]);
   const since = countedSince(query.data, Summary.HISTOGRAM);
-  const zoom = (fromMs: number, toMs: number): void =>
+  const zoom = (startMs: number, endMs: number): void => {
+    // The first and the last bar can reach beyond the range that was counted.
+    const counted = viewAsOf(view, toMs(query.data?.searchTime ?? Date.now()));
+    // The last bar can also reach past the last year that a filter can name.
+    const end = new Date(endMs).getUTCFullYear() > 9999 ? undefined : new Date(endMs).toISOString();
     setParams({
-      from: new Date(fromMs).toISOString(),
-      // The last bar can reach past the last year that a filter can name.
-      to: new Date(toMs).getUTCFullYear() > 9999 ? undefined : new Date(toMs).toISOString(),
+      from: Date.parse(counted.from) > startMs ? counted.from : new Date(startMs).toISOString(),
+      to: Date.parse(counted.to) < endMs ? counted.to : end,
       live: undefined,
     });
+  };
   return (
     <Panel
       title="Volume"

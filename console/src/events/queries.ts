@@ -3,7 +3,9 @@ import { type InfiniteData, queryOptions, useInfiniteQuery, useQuery } from "@ta
 
 import { type SearchEventsResponse, SearchService, Summary } from "#sdk/index.ts";
 import { queryClient, transport } from "../api/client.ts";
+import { toMs } from "../lib/format.ts";
 import { dataColumns, isLoaded, type Row, rowMaker } from "./rows.ts";
+import { viewAsOf } from "./selection.ts";
 import { rangedFilter, type View } from "./view.ts";
 
 /** The search service, with the session's token. */
@@ -16,6 +18,8 @@ const MAX_ROWS = 10_000;
 /** Going back from an event shows the same rows. */
 const STALE_MS = 30_000;
 const LIVE_REFRESH_MS = 5000;
+/** An empty time range, for a search that has nothing to read. */
+const NO_EVENTS = "time >= now AND time < now";
 
 /** The request that searches or exports a view. */
 export function requestOf(view: View): { filter: string; orderBy: string; allowPartial: boolean } {
@@ -26,26 +30,53 @@ export function requestOf(view: View): { filter: string; orderBy: string; allowP
   };
 }
 
-/** The pages of matching events. A page with `searchedTo` was ended by the server's time budget, and may be empty. */
+/** When a search ran. */
+export interface SearchTime {
+  /** In epoch milliseconds, by the server's clock, from which the browser's may differ. */
+  readonly now: number;
+  /** Some events that were received by then may not have been stored yet. */
+  readonly storingBehind: boolean;
+}
+
+/** Reads the time for a new search, and waits briefly until the events that were received by then are stored. */
+export async function readSearchTime(signal: AbortSignal): Promise<SearchTime> {
+  const { searchTime, storingBehind } = await search.searchEvents(
+    { filter: NO_EVENTS, summaries: [Summary.NONE], allowPartial: true, waitForStoring: true },
+    { signal },
+  );
+  return { now: toMs(searchTime ?? Date.now()), storingBehind };
+}
+
+interface PageParam {
+  readonly pageToken: string;
+  /** Undefined for the first page. */
+  readonly time?: SearchTime;
+}
+
+/**
+ * The pages of matching events, all as of one time. A page with `searchedTo` was ended by the server's time budget, and
+ * may be empty.
+ */
 export function useEventPages(view: View, enabled = true) {
-  const request = requestOf(view);
   const paths = dataColumns(view.columns);
   return useInfiniteQuery({
-    queryKey: ["events", "rows", request, paths],
+    queryKey: ["events", "rows", requestOf(view), paths],
     enabled,
-    initialPageParam: "",
-    async queryFn({ pageParam: pageToken, signal }) {
+    initialPageParam: { pageToken: "" } as PageParam,
+    async queryFn({ pageParam, signal }) {
+      const time = pageParam.time ?? (await readSearchTime(signal));
+      const request = { ...requestOf(viewAsOf(view, time.now)), pageToken: pageParam.pageToken };
       const { events, nextPageToken, searchedTo } = await (paths.length > 0
-        ? pageWithData({ ...request, pageToken }, signal)
+        ? pageWithData(request, signal)
         : search.searchEvents(
-            { ...request, pageToken, pageSize: PAGE_SIZE, summaries: [Summary.NONE], withPreview: true },
+            { ...request, pageSize: PAGE_SIZE, summaries: [Summary.NONE], withPreview: true },
             { signal },
           ));
-      return { rows: events.map(rowMaker(paths)), nextPageToken, searchedTo, loadedAt: Date.now() };
+      return { rows: events.map(rowMaker(paths)), nextPageToken, searchedTo, time, loadedAt: Date.now() };
     },
-    getNextPageParam: ({ nextPageToken }, pages) =>
+    getNextPageParam: ({ nextPageToken, time }, pages): PageParam | undefined =>
       nextPageToken !== "" && pages.reduce((sum, { rows }) => sum + rows.length, 0) < MAX_ROWS
-        ? nextPageToken
+        ? { pageToken: nextPageToken, time }
         : undefined,
     staleTime: STALE_MS,
     refetchOnMount: (query) => !hasScanned(query),
@@ -53,14 +84,57 @@ export function useEventPages(view: View, enabled = true) {
   });
 }
 
+/** The time of the search whose rows are shown for a view. Undefined until it has answered. */
+export function useSearchTime(view: View): SearchTime | undefined {
+  return useEventPages(view, false).data?.pages[0]?.time;
+}
+
+/**
+ * The number of events that a search's pages and its export have. The histogram's total can differ from it while events
+ * arrive, but comes from rollups, which cannot leave those events out. Undefined until they are counted.
+ */
+export function useExactCount(
+  view: View,
+  time: SearchTime | undefined,
+  enabled: boolean,
+): bigint | undefined {
+  const filter = time && rangedFilter(viewAsOf(view, time.now));
+  const { data } = useQuery({
+    queryKey: ["events", "count", filter],
+    enabled: enabled && filter !== undefined,
+    queryFn: ({ signal }) =>
+      search.searchEvents(
+        { filter: filter!, pageSize: 1, summaries: [Summary.HISTOGRAM, Summary.TOTAL] },
+        { signal },
+      ),
+    staleTime: "static",
+  });
+  return data?.total?.exactCount;
+}
+
 /** Fills in the payload columns that were added after these rows arrived, for as many as the first page of a search has. */
 export function useAddedColumns(view: View, rows: readonly Row[]): readonly Row[] {
   const paths = dataColumns(view.columns);
   const isComplete = (row: Row): boolean => !row.event || paths.every((path) => isLoaded(row, path));
-  const newest = { ...view, isLive: false, from: "all", to: "", isOldestFirst: false };
-  const { data } = useEventPages(newest, !rows.every(isComplete));
-  const found = new Map(data?.pages[0]?.rows.map((row) => [row.key, row]));
+  const request = requestOf({ ...view, isLive: false, from: "all", to: "", isOldestFirst: false });
+  const { data } = useQuery({
+    queryKey: ["events", "added columns", request, paths],
+    enabled: !rows.every(isComplete),
+    async queryFn({ signal }) {
+      const { events } = await pageWithData({ ...request, pageToken: "" }, signal);
+      return events.map(rowMaker(paths));
+    },
+    staleTime: STALE_MS,
+    structuralSharing: false,
+  });
+  const found = new Map(data?.map((row) => [row.key, row]));
   return rows.map((row) => (isComplete(row) ? row : (found.get(row.key) ?? row)));
+}
+
+/** Forgets the results of earlier searches, because a live tail shows newer events than they have. */
+export function forgetSearches(): void {
+  queryClient.removeQueries({ queryKey: ["events", "rows"] });
+  void queryClient.invalidateQueries({ queryKey: ["events", "summaries"], refetchType: "none" });
 }
 
 /** Runs the page's queries again. A scan starts over, because refetching its pages would show no progress. */

@@ -8,18 +8,22 @@ import { formatCount, plural } from "../lib/format.ts";
 import { createStore, useStore } from "../lib/store.ts";
 import { setParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
-import { EmptyState, Skeleton } from "../ui/feedback.tsx";
+import { EmptyState, Notice, Skeleton } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
-import { PAGE_SIZE, refreshEvents, useEventPages } from "./queries.ts";
+import { PAGE_SIZE, refreshEvents, useEventPages, useExactCount } from "./queries.ts";
 import { EventTable } from "./table.tsx";
 import { type View } from "./view.ts";
 
 /** The selection outlives the page, so that going back from an event returns to its row. */
 const selection = createStore<string | undefined>(undefined);
 
+/** An export cannot hold more events than this, so counting them a second time would not help to check it. */
+const MAX_EXACT_COUNT = 1_000_000n;
+
 interface ResultsProps {
   readonly view: View;
+  /** The total of the view's histogram, which may include events that arrived during the search. */
   readonly total?: Total | undefined;
   /** More controls for the panel's header. */
   readonly controls?: ReactNode;
@@ -58,7 +62,12 @@ export function Results({ view, total, controls, beforeFirstEvent }: ResultsProp
     void queryClient.cancelQueries({ queryKey: ["events", "rows"] });
   };
 
-  let description: ReactNode = total && describeTotal(total);
+  const time = data?.pages[0]?.time;
+  const isWorthCounting = total?.exactCount !== undefined && total.exactCount <= MAX_EXACT_COUNT;
+  const exactCount = useExactCount(view, time, hasNextPage && isWorthCounting);
+
+  let description: ReactNode =
+    exactCount === undefined ? total && describeTotal(total) : plural(exactCount, "event");
   if (last?.nextPageToken === "") description = plural(rows.length, "event");
   else if (last !== undefined && !hasNextPage)
     description = `Showing the first ${formatCount(rows.length)}. Export to get the rest.`;
@@ -101,24 +110,32 @@ export function Results({ view, total, controls, beforeFirstEvent }: ResultsProp
         dataUpdatedAt: data?.pages[0]?.loadedAt ?? 0,
       }}
     >
-      {() =>
-        rows.length === 0 ? (
-          empty
-        ) : (
-          <EventTable
-            rows={rows}
-            columns={view.columns}
-            scroller={scroller}
-            selected={selected}
-            onSelect={selection.set}
-            order={{
-              isOldestFirst: view.isOldestFirst,
-              toggle: () => setParams({ order: view.isOldestFirst ? undefined : "oldest" }),
-            }}
-            onNearEnd={hasNextPage && !isFetching && !isError && !isStopped ? loadMore : undefined}
-          />
-        )
-      }
+      {() => (
+        <>
+          {time?.storingBehind && (
+            <Notice tone="warning">
+              Storing was behind during this search, so recent events may be missing here. An export includes
+              those that have been stored since.
+            </Notice>
+          )}
+          {rows.length === 0 ? (
+            empty
+          ) : (
+            <EventTable
+              rows={rows}
+              columns={view.columns}
+              scroller={scroller}
+              selected={selected}
+              onSelect={selection.set}
+              order={{
+                isOldestFirst: view.isOldestFirst,
+                toggle: () => setParams({ order: view.isOldestFirst ? undefined : "oldest" }),
+              }}
+              onNearEnd={hasNextPage && !isFetching && !isError && !isStopped ? loadMore : undefined}
+            />
+          )}
+        </>
+      )}
     </Panel>
   );
 }
@@ -126,7 +143,7 @@ export function Results({ view, total, controls, beforeFirstEvent }: ResultsProp
 function describeTotal({ count, capped, exactCount }: Total): string {
   return capped && exactCount === undefined
     ? `More than ${formatCount(count - 1n)} events`
-    : plural(exactCount ?? count, "event");
+    : `About ${plural(exactCount ?? count, "event")}`;
 }
 
 function NoResults({ view, beforeFirstEvent }: ResultsProps) {

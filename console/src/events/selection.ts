@@ -3,13 +3,12 @@ import { type Timestamp, TimestampSchema } from "@bufbuild/protobuf/wkt";
 
 import { parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
+import { and } from "#core/filter/text.ts";
 import { microsOf, timeBounds } from "#core/filter/time-bounds.ts";
-import { type Comparison, type Filter, type TimeValue } from "#core/filter/tree.ts";
-import { rangedFilter, type View } from "./view.ts";
+import { type Comparison, type Filter } from "#core/filter/tree.ts";
+import { LIVE_FROM, rangedFilter, type View } from "./view.ts";
 
 const MILLION = 1_000_000n;
-
-type RelativeTime = Extract<TimeValue, { kind: "now" }>;
 
 /** A filter and a range of event times, as a recovery takes them. */
 export interface Selection {
@@ -25,24 +24,35 @@ export interface Selection {
 export function selectionOf(view: View, now: number): Selection {
   const [own, ranged] = [parse(view.filter), parse(rangedFilter(view))];
   const { from = 0n, before } = ranged ? timeBounds(ranged, now) : {};
-  const toAbsolute = (time: RelativeTime): TimeValue => ({ kind: "time", micros: microsOf(time, now) });
   return {
-    filter: printFilter(own && replaceRelativeTimes(own, toAbsolute)),
+    filter: printFilter(own && withAbsoluteTimes(own, now)),
     since: toTimestamp(from),
     until: before === undefined ? undefined : toTimestamp(before),
   };
 }
 
 /**
- * The filter and time range of a valid view, with each relative time moved back to what it meant `elapsedMs` ago. The times
- * stay relative, because the browser's clock may differ from the server's.
+ * The view that keeps showing what `view` showed at the time `now`. It has no relative times, and leaves out the events
+ * that were received later. An invalid view is returned as it is, so that its error stays the same.
  */
-export function filterAsOf(view: View, elapsedMs: number): string {
-  const ranged = parse(rangedFilter(view));
-  // A filter's smallest unit is the second.
-  const shiftMs = Math.ceil(elapsedMs / 1000) * 1000;
-  const shift = ({ plusMs }: RelativeTime): TimeValue => ({ kind: "now", plusMs: plusMs - shiftMs });
-  return printFilter(ranged && replaceRelativeTimes(ranged, shift));
+export function viewAsOf(view: View, now: number): View {
+  if (!parseFilter(rangedFilter(view)).ok) return view;
+  const toAbsolute = (time: string): string => {
+    if (!time.startsWith("now")) return time;
+    const { from } = timeBounds(parse(`time >= ${time}`)!, now);
+    return new Date(Number(from! / 1000n)).toISOString();
+  };
+  const own = parse(view.filter);
+  const absolute = printFilter(own && withAbsoluteTimes(own, now));
+  // The user's own spelling stays if it has no relative time.
+  const filter = absolute === printFilter(own) ? view.filter : absolute;
+  return {
+    ...view,
+    filter: and(filter, `receive_time <= "${new Date(now).toISOString()}"`),
+    from: toAbsolute(view.isLive ? LIVE_FROM : view.from),
+    to: view.isLive ? "" : toAbsolute(view.to),
+    isLive: false,
+  };
 }
 
 function parse(text: string): Filter | undefined {
@@ -51,16 +61,16 @@ function parse(text: string): Filter | undefined {
   return parsed.value;
 }
 
-function replaceRelativeTimes(filter: Filter, replace: (time: RelativeTime) => TimeValue): Filter {
+function withAbsoluteTimes(filter: Filter, now: number): Filter {
   switch (filter.kind) {
     case "and":
     case "or":
-      return { ...filter, of: filter.of.map((each) => replaceRelativeTimes(each, replace)) };
+      return { ...filter, of: filter.of.map((each) => withAbsoluteTimes(each, now)) };
     case "not":
-      return { ...filter, of: replaceRelativeTimes(filter.of, replace) };
+      return { ...filter, of: withAbsoluteTimes(filter.of, now) };
     case "compare":
       if (filter.value.kind !== "now") return filter;
-      return { ...filter, value: replace(filter.value) } as Comparison;
+      return { ...filter, value: { kind: "time", micros: microsOf(filter.value, now) } } as Comparison;
     case "visible":
     case "erased":
     case "glob":

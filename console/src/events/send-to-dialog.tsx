@@ -12,19 +12,19 @@ import { Range } from "../subscriptions/recovery.tsx";
 import { Details } from "../ui/details.tsx";
 import { ErrorNotice } from "../ui/feedback.tsx";
 import { Select } from "../ui/forms/fields.tsx";
+import { useSearchTime } from "./queries.ts";
 import { selectionOf } from "./selection.ts";
 import { type View } from "./view.ts";
 
 interface SendToDialogProps {
   readonly view: View;
-  /** When the search ran, in epoch milliseconds, or 0 if it has not answered. */
-  readonly searchedAt: number;
   readonly onClose: () => void;
 }
 
 /** Sends the events of a search to a subscription, with a recovery. */
-export default function SendToDialog({ view, searchedAt, onClose }: SendToDialogProps) {
-  const [selection] = useState(() => selectionOf(view, searchedAt || Date.now()));
+export default function SendToDialog({ view, onClose }: SendToDialogProps) {
+  const time = useSearchTime(view);
+  const [selection] = useState(() => selectionOf(view, time?.now ?? Date.now()));
   const [name, setName] = useState("");
   const [mode, setMode] = useState<Mode>("ALL");
   const [isReviewing, setReviewing] = useState(false);

@@ -9,7 +9,9 @@ import { toPlainEvent } from "#sdk/cloudevents/plain-event.ts";
 import { type StatsProgress } from "#sdk/index.ts";
 import { requestStats } from "#sdk/stats/stats.ts";
 import { queryClient } from "../api/client.ts";
+import { erasureChanges } from "../erasures/changes.ts";
 import { plural } from "../lib/format.ts";
+import { createStore, useStore } from "../lib/store.ts";
 import { setParams, useParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { CodeBlock } from "../ui/details.tsx";
@@ -17,14 +19,20 @@ import { Dialog } from "../ui/dialog.tsx";
 import { ErrorNotice, Notice, Progress } from "../ui/feedback.tsx";
 import { Checkbox, TextField } from "../ui/forms/fields.tsx";
 import { Time } from "../ui/time.tsx";
-import { search } from "./queries.ts";
-import { errorsOf, FIELD_ROWS, FORM_PARAMS, formOf, queryOf, tidied } from "./stats-form.ts";
+import { readSearchTime, search } from "./queries.ts";
+import { viewAsOf } from "./selection.ts";
+import { errorsOf, FIELD_ROWS, FORM_PARAMS, formOf, queryOf, type StatsForm, tidied } from "./stats-form.ts";
 import { StatsResult } from "./stats-result.tsx";
 import { rangedFilter, type View } from "./view.ts";
 
-const CLOSED = Object.fromEntries(["stats", "chart", ...FORM_PARAMS].map((name) => [name, undefined]));
+const CLOSED = Object.fromEntries(
+  ["stats", "chart", "series", ...FORM_PARAMS].map((name) => [name, undefined]),
+);
 const GROUPINGS = [...TIME_UNITS, "type", "source", "subject", "severity", "ext.tenant"];
 const RESULT_KEPT_MS = 600_000;
+
+/** The form outlives the dialog, so that opening it again continues where the user left off. */
+const lastForm = createStore<StatsForm | undefined>(undefined);
 
 interface StatsDialogProps {
   readonly view: View;
@@ -35,17 +43,26 @@ interface StatsDialogProps {
 /** Aggregates the events that match a view, by group. The URL has the form, and opening that URL shows its result. */
 export default function StatsDialog({ view, expected }: StatsDialogProps) {
   const params = useParams();
-  const [typed, setTyped] = useState(() => formOf(params));
+  const isInUrl = FORM_PARAMS.some((name) => params.has(name));
+  const [typed, setTyped] = useState(() => (isInUrl ? formOf(params) : (lastForm.get() ?? formOf(params))));
+  useEffect(() => lastForm.set(typed), [typed]);
   const [progress, setProgress] = useState<StatsProgress>();
   const [isStopped, setStopped] = useState(false);
   const form = tidied(typed);
   const errors = errorsOf(form);
   const query = queryOf(form, rangedFilter(view));
   const queryKey = ["stats", query];
-  const { data, dataUpdatedAt, error, isFetching, refetch } = useQuery({
+  const { data, error, isFetching, refetch } = useQuery({
     queryKey,
-    queryFn: ({ signal }) =>
-      requestStats({ search, toEvent: toPlainEvent }, { ...query, onProgress: setProgress }, { signal }),
+    async queryFn({ signal }) {
+      const { now } = await readSearchTime(signal);
+      const request = { ...query, filter: rangedFilter(viewAsOf(view, now)), onProgress: setProgress };
+      return {
+        now,
+        query,
+        stats: await requestStats({ search, toEvent: toPlainEvent }, request, { signal }),
+      };
+    },
     // It may scan every match, so it runs only when the user asks, or opens the URL of a result.
     enabled: false,
     retry: false,
@@ -60,9 +77,12 @@ export default function StatsDialog({ view, expected }: StatsDialogProps) {
     void refetch({ cancelRefetch: false });
   };
   const restore = useEffectEvent(() => {
-    if (data === undefined && FORM_PARAMS.some((name) => params.has(name))) start();
+    const isUnedited = JSON.stringify(form) === JSON.stringify(formOf(params));
+    if (data === undefined && isInUrl && isUnedited && !isStopped) start();
   });
-  useEffect(() => restore(), []);
+  // The end of an erasure drops the result.
+  const { ends } = useStore(erasureChanges);
+  useEffect(() => restore(), [ends]);
   const stop = (): void => {
     setStopped(true);
     void queryClient.cancelQueries({ queryKey });
@@ -86,11 +106,10 @@ export default function StatsDialog({ view, expected }: StatsDialogProps) {
   let outcome = data && (
     <StatsResult
       key={JSON.stringify(query)}
-      stats={data}
-      query={query}
-      filter={view.filter}
-      readAt={dataUpdatedAt}
-      params={CLOSED}
+      stats={data.stats}
+      query={data.query}
+      view={view}
+      now={data.now}
     />
   );
   if (isFetching)

@@ -3,6 +3,7 @@ import { Link } from "wouter";
 
 import {
   createValueFormat,
+  describeAbsentFields,
   describeGaps,
   describeSize,
   NO_VALUE,
@@ -12,13 +13,16 @@ import {
   valueNamesOf,
 } from "#frontend/search/stats.ts";
 import { type PlainEvent, type Stats, type StatsGroup, type StatsQuery } from "#sdk/index.ts";
+import { type StatsTotals } from "#sdk/stats/types.ts";
 import { and } from "../filter/conditions.ts";
 import { formatCount } from "../lib/format.ts";
-import { href, type Params, useParams } from "../lib/url-state.ts";
+import { href, useParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Time } from "../ui/time.tsx";
+import { viewAsOf } from "./selection.ts";
 import { leadingValueOf, StatsChart } from "./stats-chart.tsx";
+import { type View, viewParamsOf } from "./view.ts";
 
 const GROUPS_PER_STEP = 100;
 const PAYLOAD_CHARACTERS = 200;
@@ -26,21 +30,34 @@ const PAYLOAD_CHARACTERS = 200;
 interface StatsResultProps {
   readonly stats: Stats;
   readonly query: StatsQuery;
-  /** The page's filter, without its time range. */
-  readonly filter: string;
-  readonly readAt: number;
-  /** What a link to a group's events changes in the page's URL, besides the filter. */
-  readonly params: Params;
+  readonly view: View;
+  /** The server's time as of which the result was computed, in epoch milliseconds. */
+  readonly now: number;
 }
 
-/** A row with a bar for each group, which leads to its events, below the reasons why the result may be incomplete. */
-export function StatsResult({ stats, query, filter, readAt, params }: StatsResultProps) {
+/**
+ * The totals, and a row with a bar for each group, below the reasons why the result may be wrong. A row leads to the events
+ * that it counts.
+ */
+export function StatsResult({ stats, query, view, now }: StatsResultProps) {
   const { by = [], latest } = query;
-  const others = { ...Object.fromEntries(useParams()), ...params };
+  const { filter, from, to } = viewAsOf(view, now);
+  const others = { ...viewParamsOf(useParams()), from, to, live: undefined };
   const [shown, setShown] = useState(GROUPS_PER_STEP);
   const { groups } = stats;
   const names = valueNamesOf(query);
-  const formats = names.map((name) => createValueFormat(name, groups));
+  const formats = names.map((name) => createValueFormat(name, [stats, ...groups], query));
+  const cellsOf = (totals: StatsTotals) => (
+    <>
+      <td data-label="Events">{formatCount(totals.count)}</td>
+      {formats.map((format, index) => (
+        <td key={names[index]} data-label={titleOf(names[index]!)}>
+          {format(totals)}
+          {index === 0 && <LeftOut totals={totals} />}
+        </td>
+      ))}
+    </>
+  );
   const leading = leadingValueOf(query);
   const valueOf = (group: StatsGroup): number => Number(group[leading] ?? 0);
   const sizeOf = (group: StatsGroup): number => Math.min(Math.abs(valueOf(group)), Number.MAX_VALUE);
@@ -61,13 +78,7 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
           style={{ width: `${100 * (sizeOf(group) / largest)}%` }}
         />
       </th>
-      <td data-label="Events">{formatCount(group.count)}</td>
-      {formats.map((format, index) => (
-        <td key={names[index]} data-label={titleOf(names[index]!)}>
-          {format(group)}
-          {index === 0 && <LeftOut group={group} />}
-        </td>
-      ))}
+      {cellsOf(group)}
       {latest && (
         <td className="stats-latest" data-label="Latest event">
           {group.latest && <Latest event={group.latest} />}
@@ -77,13 +88,18 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
   ));
   return (
     <>
+      {describeAbsentFields(stats, query).map((warning) => (
+        <Notice key={warning} tone="warning">
+          {warning}
+        </Notice>
+      ))}
       {!stats.complete && (
         <Notice tone="warning">
           <strong>This may be incomplete.</strong> {describeGaps(stats, query).join(" ")}
         </Notice>
       )}
       <p className="muted" role="status">
-        {describeSize(stats)}, as of <Time value={readAt} />.
+        {describeSize(stats)}, as of <Time value={now} />.
         {stats.timeZone && ` The periods are in the time zone ${stats.timeZone}.`}
       </p>
       <StatsChart stats={stats} query={query} />
@@ -109,6 +125,16 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
                   </th>
                 )}
               </tr>
+              {stats.groupCount > 1 && (
+                <tr className="stats-total">
+                  <th scope="row">
+                    Total
+                    {groups.length < stats.groupCount && ` of all ${formatCount(stats.groupCount)} groups`}
+                  </th>
+                  {cellsOf(stats)}
+                  {latest && <td className="stats-latest" />}
+                </tr>
+              )}
             </thead>
             <tbody>{rows}</tbody>
           </table>
@@ -156,7 +182,7 @@ function Latest({ event }: { readonly event: PlainEvent }) {
   );
 }
 
-function LeftOut({ group: { missing, notNumbers, erased } }: { readonly group: StatsGroup }) {
+function LeftOut({ totals: { missing, notNumbers, erased } }: { readonly totals: StatsTotals }) {
   return Object.entries({ missing, "not numeric": notNumbers, erased })
     .filter(([, count]) => count > 0)
     .map(([label, count]) => (

@@ -17,7 +17,16 @@ export interface View {
 /** The columns of a new view, after the time. */
 export const DEFAULT_COLUMNS: readonly string[] = ["severity", "type", "source", "subject", "payload"];
 
+/** The start of the time range over which a live view is summarized. */
+export const LIVE_FROM = "now-15m";
+
 const MAX_COLUMNS = 20;
+const VIEW_PARAMS = new Set(["filter", "from", "to", "live", "order", "columns"]);
+
+/** The parameters of a query string that describe its view, without those of a dialog that is open over it. */
+export function viewParamsOf(params: URLSearchParams): Record<string, string> {
+  return Object.fromEntries([...params].filter(([name]) => VIEW_PARAMS.has(name)));
+}
 
 /** Reads a view from the query string. */
 export function viewOf(params: URLSearchParams): View {
@@ -33,11 +42,11 @@ export function viewOf(params: URLSearchParams): View {
   };
 }
 
-/** The view's filter together with its time range. A live view is summarized over the last 15 minutes. */
+/** The view's filter together with its time range. */
 export function rangedFilter({ filter, from, to, isLive }: View): string {
   // Appending to an invalid filter would change the error, or even make it valid.
   if (problemsOf(filter).length > 0) return filter;
-  if (isLive) return and(filter, "time >= now-15m");
+  if (isLive) return and(filter, `time >= ${LIVE_FROM}`);
   const literal = (time: string): string => (/^now[\w+-]*$/.test(time) ? time : quote(time));
   return and(
     filter,

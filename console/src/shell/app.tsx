@@ -4,6 +4,7 @@ import { Link, Route, Switch } from "wouter";
 
 import { session, useMissingScope } from "../auth/session.ts";
 import { SignInAgainDialog, SignInPage } from "../auth/sign-in.tsx";
+import { ErasureWatcher } from "../erasures/watcher.ts";
 import { useStore } from "../lib/store.ts";
 import { AddressCheck } from "../ui/address-check.tsx";
 import { ErrorBoundary } from "../ui/error-boundary.tsx";
@@ -18,6 +19,7 @@ export function App() {
   if (current === undefined) return <SignInPage />;
   return (
     <>
+      <ErasureWatcher />
       <div className="shell">
         <Sidebar session={current} />
         <main>

@@ -56,12 +56,38 @@ export function valueNamesOf(query: StatsQuery): ValueName[] {
   ];
 }
 
+/** A group's value as a decimal. Undefined if the group has no number to compute it from, in which case a result's sum is 0. */
+export function decimalOf(
+  name: ValueName | "count",
+  group: StatsTotals,
+  query: StatsQuery,
+): string | undefined {
+  return name === "sum" && hasNothingToSum(group, query) ? undefined : group[name]?.toString();
+}
+
+function hasNothingToSum(
+  { count, sum, missing, notNumbers, erased }: StatsTotals,
+  query: StatsQuery,
+): boolean {
+  if (count === 0 || sum !== "0") return false;
+  // An event also counts as left out if only another field, or only one of its elements, has no number.
+  const isOneValue = computedFieldsOf(query).length === 1 && !query.sum?.includes("[*]");
+  const leftOut = isOneValue ? erased + missing + notNumbers : erased;
+  return leftOut === count;
+}
+
+/** The different fields that a query computes with. */
+function computedFieldsOf(query: StatsQuery): string[] {
+  return [...new Set([...NUMBER_KEYS, "distinct" as const].flatMap((key) => query[key] ?? []))];
+}
+
 /** Returns a function that writes a value of each of these groups for people. It rounds only averages. */
 export function createValueFormat(
   name: ValueName,
   groups: readonly StatsTotals[],
+  query: StatsQuery,
 ): (group: StatsTotals) => string {
-  const textOf = (group: StatsTotals): string | undefined => group[name]?.toString();
+  const textOf = (group: StatsTotals): string | undefined => decimalOf(name, group, query);
   const format = name === "avg" ? formatAverage : createExactFormat(groups.map(textOf));
   return (group) => (textOf(group) === undefined ? "–" : format(textOf(group)!));
 }
@@ -121,7 +147,7 @@ export function describeGaps(
   const { missing, notNumbers, erased, possiblyErased, keptSince, percentileError = 0 } = stats;
   if (stats.complete) return [];
   const numberFields = new Set(NUMBER_KEYS.flatMap((key) => query[key] ?? []));
-  const allFields = query.distinct === undefined ? numberFields : new Set([...numberFields, query.distinct]);
+  const allFields = computedFieldsOf(query);
   const uncountable = query.distinct?.startsWith("data.")
     ? `, or null, an object or an array in ${query.distinct}`
     : "";
@@ -136,7 +162,7 @@ export function describeGaps(
       missing,
       "event has",
       "events have",
-      `no ${[...allFields].join(" or ")}${uncountable}.${explainElements([...allFields])}`,
+      `no ${allFields.join(" or ")}${uncountable}.${explainElements(allFields)}`,
     ),
     ...some(
       notNumbers,
@@ -173,13 +199,36 @@ export function describeGaps(
   ];
 }
 
-/** Names each field of `by` that no event has, because it is probably misspelt. */
-export function describeAbsentFields({ groups, groupCount }: Stats, by: readonly string[]): string[] {
+/** Names each field to group by or to compute with that no event has, because it is probably misspelt. */
+export function describeAbsentFields(stats: Stats, query: StatsQuery): string[] {
+  // The fields of erased events are unknown.
+  if (stats.erased === stats.count) return [];
+  const absent = new Set([...absentKeysOf(stats, query), ...absentValuesOf(stats, query)]);
+  return Array.from(
+    absent,
+    (name) => `No matching event has a value in ${name}. If you expected one, check the name.`,
+  );
+}
+
+function absentKeysOf({ groups, groupCount }: Stats, { by = [] }: StatsQuery): string[] {
   // A group that the limit leaves out may have a value.
   if (groups.length < groupCount) return [];
-  return by
-    .filter((_, index) => groups.length > 0 && groups.every(({ key }) => key[index] === null))
-    .map((name) => `No matching event has a value in ${name}. If you expected one, check the name.`);
+  return by.filter((_, index) => groups.every(({ key }) => key[index] === null));
+}
+
+function absentValuesOf(stats: Stats, query: StatsQuery): string[] {
+  if (stats.missing + stats.erased < stats.count || stats.notNumbers > 0) return [];
+  const [percentile] = valueNamesOf(query).filter((name) => name.startsWith("p"));
+  const absent = [
+    stats.avg === undefined && query.avg,
+    stats.min === undefined && query.min,
+    stats.max === undefined && query.max,
+    percentile !== undefined && stats[percentile] === undefined && query.percentileOf,
+    stats.distinct === 0 && query.distinct,
+  ].filter((field) => typeof field === "string");
+  if (absent.length > 0) return absent;
+  // Numbers can add up to 0, so the sum's field is named only if no other field explains what is missing.
+  return stats.sum === "0" && query.sum !== undefined ? [query.sum] : [];
 }
 
 /** Whether a filter is only the unquoted name of a field or a period, which it would search for as text. */

@@ -427,7 +427,7 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
         stdout: [
           "data.currency                 EVENTS       SUM  NOT NUMBERS",
           "EUR                                2  1,200.75            0",
-          "(none)                             1      0.00            1",
+          "(none)                             1         –            1",
           '"=1+1,\\u001b[2J\\u009b\\u202e"       1     -3.00            0',
           "",
           "4 events in 3 groups.",
