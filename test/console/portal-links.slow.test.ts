@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { createServer, type ServerResponse } from "node:http";
 import { type AddressInfo } from "node:net";
 import { type Browser, type Frame, type Page } from "playwright-core";
@@ -23,16 +24,22 @@ const MARKUP = {
     document.body.append(Object.assign(document.createElement("iframe"), { src: "${link}" }))</script>`,
 };
 
+const GUIDE = readFileSync(new URL("../../docs/guides/tenants.md", import.meta.url), "utf8");
+/** The page of the guide's example. */
+const GUIDE_PAGE = /`(<body>[^`]*)`/.exec(GUIDE)![1]!;
+
 /** Who is signed in to the operator's site. Each customer gets a frame. */
 let customers: readonly string[] = [];
 
-/** The operator's site. Its page /settings counts the portal's messages, and with `renews` answers them as the guide does. */
+/** The operator's site. Its page /settings counts the portal's messages, and with `renews` answers them by reloading. */
 async function serveSite(url: string, response: ServerResponse): Promise<void> {
   const { pathname, searchParams } = new URL(url, "http://site");
   const headers = {
     "content-type": "text/html",
     "cache-control": searchParams.has("cached") ? "private, max-age=600" : "no-store",
   };
+  if (pathname === "/portal-link") return void response.end(await linkFor(customers.at(-1)!));
+  if (pathname === "/guide") return void response.writeHead(200, headers).end(GUIDE_PAGE);
   if (pathname !== "/settings") return void response.writeHead(200, headers).end("Another page");
   const embed = MARKUP[searchParams.get("markup") as keyof typeof MARKUP];
   const links = await Promise.all(customers.map((customer) => linkFor(customer)));
@@ -366,11 +373,50 @@ describe("a link that ends", () => {
     await button(frame, "Rotate key").click();
     await button(frame, "I have saved it").waitFor();
     await expire("reader");
-    await expectText(frame, "nothing more can be saved");
+    await expectText(frame.getByRole("dialog"), "nothing more can be saved");
     await expectText(frame.getByRole("dialog"), "whsec_");
     expect(await finalMessages(page)).toBe(0);
     await button(frame, "I have saved it").click();
     await expectMessages(page).toBe(1);
+  });
+
+  it("warns of that in the dialog of a new secret, which Back in a frame leaves open", async () => {
+    const { page, frame } = await fillForm("hurried", 290n);
+    await button(frame, "Add endpoint").click();
+    await expectText(frame.getByRole("dialog"), "This link expires at");
+    await screenshot(page, "portal-secret-expiring");
+    await navigateBy(page, "history.back()");
+    await frame.getByLabel("Endpoint URL").waitFor({ state: "detached" });
+    await expectText(frame.getByRole("dialog"), "whsec_");
+    await button(frame, "I have saved it").click();
+    await frame.getByRole("table", { name: "Endpoints" }).waitFor();
+  });
+
+  it("is renewed by the guide's example, which leaves a second portal on the page alone", async () => {
+    customers = ["ann"];
+    const page = await open(`${SAME_SITE}/guide`);
+    await expectAccounts(page).toEqual(["ann"]);
+    customers = ["idle"];
+    await page.evaluate(`embedPortal(document.body.appendChild(document.createElement("div")))`);
+    const busy = page.frameLocator("iframe >> nth=0");
+    await expectText(page.frameLocator("iframe >> nth=1"), "No endpoints yet");
+    await button(busy, "Add endpoint").click();
+    await busy.getByLabel("Endpoint URL").fill(`${SITE}/typed`);
+
+    customers = ["bob"];
+    await expire("idle");
+    await expectText(page.frameLocator("iframe >> nth=1"), "Of-bob");
+    expect(await busy.getByLabel("Endpoint URL").inputValue()).toBe(`${SITE}/typed`);
+    expect(await page.locator("iframe").count()).toBe(2);
+  });
+
+  it("promises nothing about the endpoints of a tenant that was deleted", async () => {
+    await addEndpoint("deleted", "Gone", `${SITE}/hook`);
+    const page = await open(await linkFor("deleted"));
+    await expectText(page, "Gone");
+    await operator().tenants.deleteTenant({ name: "tenants/deleted", dryRun: false });
+    await expectText(page, "Open the webhook settings");
+    expect(await page.getByRole("main").textContent()).not.toMatch(/expired|does not affect/);
   });
 
   it("leaves nothing there if it was revoked", async () => {
@@ -406,6 +452,22 @@ describe("a tab of its own", () => {
     await expectAccount(page).toBe("bob");
     await copy.reload();
     await expectAccount(copy).toBe("ann");
+  });
+
+  it("asks before Back leaves a new secret", async () => {
+    const page = await open(await linkFor("careful"));
+    await button(page, "Add endpoint").click();
+    await page.getByLabel("Endpoint URL").fill(`${SITE}/hook`);
+    await button(page, "Add endpoint").click();
+    await page.getByRole("group", { name: "Signing secret" }).click();
+    await navigateBy(page, "history.back()");
+    await expectText(page, "It cannot be shown again");
+    await screenshot(page, "portal-secret-back");
+    await button(page, "Stay").click();
+    await expectText(page.getByRole("dialog"), "whsec_");
+    await button(page, "I have saved it").click();
+    await button(page, "Send example").waitFor();
+    expect(await page.getByRole("dialog").count()).toBe(0);
   });
 
   it("forgets its link once a frame in the tab has got another", async () => {

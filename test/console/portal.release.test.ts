@@ -197,7 +197,7 @@ describe("a link", () => {
     await operator().tenants.deleteTenantToken({ name: token!.name });
     await expect.poll(() => page.title(), { timeout: 70_000 }).toBe("weir.portal.expired");
     await page.goto(portalUrl);
-    await expectText(page, "This link has expired");
+    await expectText(page, "This link no longer works");
     await reviewPortal(page, "expired");
     await page.getByRole("link", { name: "Back to Acme" }).click();
     await page.waitForURL(`${SITE}/settings`);

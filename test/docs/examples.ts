@@ -237,9 +237,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     {
       has: "createTenantToken",
       replace: { '4000, "127.0.0.1"': '"embed.sock"' },
-      before: "eventually 'curl -s --unix-socket embed.sock http://localhost/' &",
+      before: "eventually 'curl -s -X POST --unix-socket embed.sock http://localhost/portal-link' &",
       isEndless: true,
-      prints: /frame\.src = "http:.*#token=weir_tt_/,
+      prints: /http:.*#token=weir_tt_/,
     },
     {
       has: "tenants whoami",

@@ -9,7 +9,7 @@ import { api } from "../admin/clients.ts";
 import { session } from "../auth/session.ts";
 import { useStore } from "../lib/store.ts";
 import { CodeBlock } from "../ui/details.tsx";
-import { ShownOnceDialog } from "../ui/dialog.tsx";
+import { ShownOnceDialog } from "../ui/shown-once.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Select, TextField } from "../ui/forms/fields.tsx";
 import { FormDialog } from "../ui/forms/form-dialog.tsx";

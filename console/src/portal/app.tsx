@@ -14,6 +14,7 @@ import { AddressCheck } from "../ui/address-check.tsx";
 import { ErrorBoundary } from "../ui/error-boundary.tsx";
 import { EmptyState, ErrorNotice } from "../ui/feedback.tsx";
 import { unsavedWork } from "../ui/forms/unsaved-work.ts";
+import { ShownOnceOutlet } from "../ui/shown-once.tsx";
 import { type Account, AccountContext, portalDefaults } from "./account.tsx";
 import { Brand, RETURN_URL } from "./brand.tsx";
 import { ExpiredNotice, ExpiryWarning } from "./expiry.tsx";
@@ -51,7 +52,8 @@ export function Portal() {
     askForLink();
   }, [tenant, isRejected]);
 
-  if (current === undefined || isRejected) return <NoAccess isExpired={isRejected} />;
+  if (current === undefined) return <NoAccess cause="missing" />;
+  if (isRejected) return <NoAccess cause={current.hasRunOut ? "expired" : "rejected"} />;
   if (data?.tenant === undefined) {
     return (
       error && (
@@ -70,12 +72,17 @@ export function Portal() {
     maxEndpoints: effectiveLimits?.subscriptions ?? 0,
     defaults: portalDefaults(data.webhookDefaults),
   };
+  const linkNotice = isKeptOpen ? (
+    <ExpiredNotice onContinue={() => setWorkGivenUp(true)} />
+  ) : (
+    hasUnsavedWork && expireTime && <ExpiryWarning expiresAt={toMs(expireTime)} />
+  );
   return (
     <AccountContext value={account}>
       <Header />
-      {isKeptOpen && <ExpiredNotice onContinue={() => setWorkGivenUp(true)} />}
-      {!isKeptOpen && hasUnsavedWork && expireTime && <ExpiryWarning expiresAt={toMs(expireTime)} />}
+      {linkNotice}
       <Pages isReadOnly={account.isReadOnly} />
+      <ShownOnceOutlet notice={linkNotice} />
     </AccountContext>
   );
 }
@@ -109,8 +116,16 @@ function Pages({ isReadOnly }: { readonly isReadOnly: boolean }) {
   );
 }
 
-function NoAccess({ isExpired }: { readonly isExpired: boolean }) {
-  const title = isExpired ? "This link has expired" : "This page needs a link from your account";
+const NO_ACCESS = {
+  missing: "This page needs a link from your account",
+  expired: "This link has expired",
+  // The link may have been revoked, or its tenant may have been deleted with all its endpoints.
+  rejected: "This link no longer works",
+};
+
+function NoAccess({ cause }: { readonly cause: keyof typeof NO_ACCESS }) {
+  const title = NO_ACCESS[cause];
+  const isExpired = cause === "expired";
   const back = RETURN_URL && (
     <a className="button button-primary" href={RETURN_URL} target="_top">
       <ArrowLeft />
@@ -120,7 +135,8 @@ function NoAccess({ isExpired }: { readonly isExpired: boolean }) {
   return (
     <Card title={title}>
       <EmptyState icon={isExpired ? Clock : Link2Off} title={title} action={back}>
-        Open the webhook settings in your account again. An expired link does not affect your endpoints.
+        Open the webhook settings in your account again.{" "}
+        {isExpired && "An expired link does not affect your endpoints."}
       </EmptyState>
     </Card>
   );

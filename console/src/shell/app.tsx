@@ -10,6 +10,7 @@ import { AddressCheck } from "../ui/address-check.tsx";
 import { ErrorBoundary } from "../ui/error-boundary.tsx";
 import { EmptyState } from "../ui/feedback.tsx";
 import { Page } from "../ui/page.tsx";
+import { ShownOnceOutlet } from "../ui/shown-once.tsx";
 import { type PageRoute, ROUTES } from "./routes.ts";
 import { Sidebar } from "./sidebar.tsx";
 
@@ -33,6 +34,7 @@ export function App() {
           </Switch>
         </main>
       </div>
+      <ShownOnceOutlet />
       <Suspense>
         {current.rejection !== undefined && <SignInAgainDialog reason={current.rejection} />}
       </Suspense>

@@ -6,7 +6,7 @@ import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../admin/clients.ts";
 import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { CodeBlock, Details } from "../ui/details.tsx";
-import { ShownOnceDialog } from "../ui/dialog.tsx";
+import { ShownOnceDialog } from "../ui/shown-once.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Select, TextField } from "../ui/forms/fields.tsx";
 import { useRotationCheck } from "../ui/forms/use-edit.tsx";

@@ -11,7 +11,7 @@ import { idOf, Text } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { Button } from "../ui/button.tsx";
 import { CodeBlock, Details } from "../ui/details.tsx";
-import { ShownOnceDialog } from "../ui/dialog.tsx";
+import { ShownOnceDialog } from "../ui/shown-once.tsx";
 import { EmptyState, Notice } from "../ui/feedback.tsx";
 import { Checkbox, Select, TextField } from "../ui/forms/fields.tsx";
 import { FormDialog } from "../ui/forms/form-dialog.tsx";

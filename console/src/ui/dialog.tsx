@@ -3,9 +3,9 @@ import { X } from "lucide-react";
 import { type ReactNode, useState } from "react";
 
 import { Button } from "./button.tsx";
-import { useUnsavedWork } from "./forms/unsaved-work.ts";
 
-interface DialogProps {
+/** The props of {@link Dialog}. */
+export interface DialogProps {
   readonly title: string;
   readonly description?: ReactNode;
   /** Without it, the dialog cannot be dismissed. */
@@ -79,18 +79,4 @@ export function Dialog({
       </Radix.Portal>
     </Radix.Root>
   );
-}
-
-/** Shows a secret that cannot be read again. Only its button closes it, so that the secret is not lost by accident. */
-export function ShownOnceDialog({
-  onSaved,
-  ...props
-}: Omit<DialogProps, "onClose" | "onSubmit" | "footer"> & { readonly onSaved: () => void }) {
-  useUnsavedWork(true);
-  const button = (
-    <Button variant="primary" onClick={onSaved}>
-      I have saved it
-    </Button>
-  );
-  return <Dialog {...props} footer={button} />;
 }

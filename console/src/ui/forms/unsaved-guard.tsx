@@ -4,11 +4,18 @@ import { navigate } from "wouter/use-browser-location";
 import { Button } from "../button.tsx";
 import { Dialog } from "../dialog.tsx";
 
+const ABOUT_FORM = {
+  title: "Leave without saving?",
+  text: "What you have changed in this form will be lost.",
+  stay: "Keep editing",
+  leave: "Discard changes",
+};
+
 /**
  * While it is rendered, asks before the user leaves the page. A browser without the Navigation API asks only on unloading,
  * and a frame never asks on unloading.
  */
-export function UnsavedGuard() {
+export function UnsavedGuard({ question = ABOUT_FORM }: { readonly question?: typeof ABOUT_FORM }) {
   const [attempt, setAttempt] = useState<NavigateEvent>();
   const isDiscarded = useRef(false);
   useEffect(() => {
@@ -30,23 +37,24 @@ export function UnsavedGuard() {
   const stay = (): void => setAttempt(undefined);
   const leave = (): void => {
     isDiscarded.current = true;
+    setAttempt(undefined);
     if (attempt.navigationType === "traverse") navigation.traverseTo(attempt.destination.key);
     else navigate(attempt.destination.url);
   };
   return (
     <Dialog
-      title="Leave without saving?"
+      title={question.title}
       onClose={stay}
       footer={
         <>
-          <Button onClick={stay}>Keep editing</Button>
+          <Button onClick={stay}>{question.stay}</Button>
           <Button variant="danger" onClick={leave}>
-            Discard changes
+            {question.leave}
           </Button>
         </>
       }
     >
-      <p>What you have changed in this form will be lost.</p>
+      <p>{question.text}</p>
     </Dialog>
   );
 }
