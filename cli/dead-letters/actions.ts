@@ -114,7 +114,8 @@ export async function redrive(
     isEmpty ? "There is nothing to replay.\n" : "",
   ].join("");
   return runPlan(context, { response, text, isEmpty }, "redrive", async () => {
-    const run = await client.deadLetters.startRedrive({ ...request, dryRun: false });
+    const { snapshotTime } = response.redrive!;
+    const run = await client.deadLetters.startRedrive({ ...request, snapshotTime, dryRun: false }, LONG_CALL);
     await print([run], `Started ${run.redrive!.name}.\n`);
     process.stderr.write("To follow its progress, run: weir dead-letters redrives\n");
   });

@@ -7,18 +7,14 @@ import {
   findRunningRecovery,
   isEmpty,
   prepareCancellation,
-  UNDO_SKIPS,
-  undoFilterOf,
   warnOfStopping,
   WHY_PAUSE,
 } from "../../lib/frontend/deliveries/backlog.ts";
-import { shellQuote } from "../../lib/frontend/shell.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { ask, canAsk, confirm } from "../command/confirm.ts";
 import { nameOf } from "../command/layout.ts";
 import { type PlanOptions, withPlanOptions } from "../command/subcommand.ts";
-import { formatTimestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { formatCount } from "../output/progress.ts";
 import { dismissOverdue } from "./dismiss.ts";
@@ -32,6 +28,7 @@ import {
   type RecoveryResponse,
   type Selection,
 } from "./recover.ts";
+import { describeExactCommand, planOption, type ReviewedPlan } from "./reviewed-plan.ts";
 import { addTenantOption, type Context, handle, subscriptionName, WRITE_SCOPE } from "./subcommand.ts";
 
 /** What to do before a cancellation starts. */
@@ -40,7 +37,7 @@ interface Steps {
   stopRecovery?: boolean;
 }
 
-interface CancelOptions extends Selection, Readonly<Steps>, PlanOptions {
+interface CancelOptions extends Selection, Readonly<Steps>, ReviewedPlan, PlanOptions {
   readonly all?: true;
   readonly overdue?: true;
 }
@@ -74,10 +71,11 @@ export function defineCancel(group: WeirCommand): void {
       new Option(
         "--overdue",
         "the deliveries whose expected follow-up has not come by their deadline",
-      ).conflicts(["filter", "since", "until", "all", "pause", "stopRecovery"]),
+      ).conflicts(["filter", "since", "until", "all", "pause", "stopRecovery", "plan"]),
     )
     .option("--pause", "pause the subscription first. It stays paused")
-    .option("--stop-recovery", "stop the subscription's running recovery first");
+    .option("--stop-recovery", "stop the subscription's running recovery first")
+    .addOption(planOption());
   handle(withPlanOptions(command), `${WRITE_SCOPE}, and events.read to cancel many`, cancel, {
     1: "not confirmed, or the cancellation is incomplete because the event log cannot be reached",
   });
@@ -93,7 +91,7 @@ async function cancel(context: Context<CancelOptions>, target: string): Promise<
       "Give a delivery's name, or a subscription with --filter, --since, --until or --all.",
     );
   }
-  if (isBulk || options.overdue || options.pause || options.stopRecovery || options.dryRun)
+  if (isBulk || options.overdue || options.pause || options.stopRecovery || options.dryRun || options.plan)
     throw new UsageError("These options need a subscription. To cancel one delivery, give only its name.");
   const { delivery, warnings } = await client.deliveries.cancelDelivery({ name: target });
   await print([delivery!], describeDelivery(delivery!));
@@ -103,7 +101,7 @@ async function cancel(context: Context<CancelOptions>, target: string): Promise<
 async function cancelMany(context: Context<CancelOptions>, name: string): Promise<number> {
   const { client, options } = context;
   const { filter = "", since, until, all = false } = options;
-  const request = { subscription: name, filter, since, until, all };
+  const request = { subscription: name, filter, since, until, all, planToken: options.plan ?? "" };
   const count = () => client.deliveries.cancelDeliveries({ ...request, dryRun: true }, PLAN_CALL);
   // Also with --yes, so that a request that is rejected or selects nothing pauses nothing.
   let plan = await count();
@@ -120,6 +118,8 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
 
   const steps = await agreeOnSteps(context, plan, state, running);
   if (typeof steps === "number") return steps;
+  // With --yes, nobody has reviewed this count, so the cancellation covers all that comes before its start.
+  if (!options.yes) request.planToken = plan.planToken;
   const pauses = steps.pause === true && state === SubscriptionState.ACTIVE;
   await prepareCancellation(client, name, { pauses, running }, (change) =>
     process.stderr.write(`${change}\n`),
@@ -138,7 +138,9 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
   const started = await client.deliveries.cancelDeliveries({ ...request, dryRun: false }, PLAN_CALL);
   await printRecovery(context, started);
   if (options.yes) printPlanWarnings(plan, started);
-  process.stderr.write(describeUndo(started.recovery!));
+  process.stderr.write(
+    `To undo it, run: weir deliveries recover ${name} --cancellation ${started.recovery!.name}\n`,
+  );
   if (started.recovery!.incomplete) {
     process.stderr.write(`${CANCELLATION_INCOMPLETE}\n`);
     return 1;
@@ -167,6 +169,16 @@ async function agreeOnSteps(
     process.stderr.write(
       `This is a plan, and nothing was changed.\n${hints}${howTo("cancel them", options)}\n`,
     );
+    process.stderr.write(
+      describeExactCommand("cancel", plan, {
+        "--all": options.all,
+        "--filter": options.filter,
+        "--since": options.since,
+        "--until": options.until,
+        "--pause": options.pause,
+        "--stop-recovery": options.stopRecovery,
+      }),
+    );
     return 0;
   }
   const steps: Steps = { ...options };
@@ -190,14 +202,6 @@ function listOffers(chosen: Steps, state: SubscriptionState, running: Recovery |
     offers.push({ step: "stopRecovery", flag: "--stop-recovery", reason, action: "stop it first" });
   }
   return offers;
-}
-
-function describeUndo(cancellation: Recovery): string {
-  const filter = undoFilterOf(cancellation);
-  const selection = `--failed-since ${formatTimestamp(cancellation.startTime!)}${filter && ` --filter ${shellQuote(filter)}`}`;
-  return `To undo it, run: weir deliveries recover ${cancellation.subscription} --mode undo-cancel ${selection}
-  That also undoes later cancellations${filter && " of matching events"}, unless you add --until with a time between its end and their start.
-  ${UNDO_SKIPS}\n`;
 }
 
 function refuse(advice: string): number {

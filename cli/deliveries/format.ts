@@ -156,6 +156,7 @@ export function describeRecovery(recovery: Recovery): string {
     ["Selection", recovery.selection && describeSelection(recovery.selection, time)],
     ["Filter", recovery.filter],
     ["Since", time(recovery.since)],
+    ["Undoes", recovery.cancellation],
     [mode === RecoveryMode.UNDO_CANCEL ? "Cancelled since" : "Failed since", time(recovery.failedSince)],
     ["Until", time(recovery.until)],
     ...progress,
@@ -174,7 +175,8 @@ function modeOf({ mode, catchUp }: Recovery): string {
   return catchUp ? "catch-up" : nameOf(RecoveryMode, mode);
 }
 
-function rangeOf({ mode, since, failedSince, until, selection }: Recovery): string {
+function rangeOf({ mode, since, failedSince, until, selection, cancellation }: Recovery): string {
+  if (cancellation) return `cancelled by ${cancellation}`;
   const ended = mode === RecoveryMode.UNDO_CANCEL ? "cancelled" : "failed";
   const start = failedSince ?? since;
   const bounds = (start ? ` since ${time(start)}` : "") + (until ? ` until ${time(until)}` : "");

@@ -9,6 +9,7 @@ import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { formatCount } from "../output/progress.ts";
 import { describeRecovery } from "./format.ts";
+import { describeExactCommand, planOption, type ReviewedPlan } from "./reviewed-plan.ts";
 import { addSelectionOptions, selectionOf, type SelectionOptions } from "./selection.ts";
 import { addTenantOption, type Context, EXPOSE_SCOPES, handle, subscriptionName } from "./subcommand.ts";
 
@@ -26,7 +27,8 @@ export interface Selection {
   readonly until?: Timestamp;
 }
 
-interface RecoverOptions extends Selection, SelectionOptions, PlanOptions {
+interface RecoverOptions extends Selection, SelectionOptions, ReviewedPlan, PlanOptions {
+  readonly cancellation?: string;
   readonly failedSince?: Timestamp;
   readonly mode: keyof typeof MODES;
   readonly allowRepeats?: true;
@@ -36,6 +38,7 @@ interface RecoverOptions extends Selection, SelectionOptions, PlanOptions {
 export type RecoveryResponse = Parameters<Context["print"]>[0][number] & {
   readonly recovery?: Recovery | undefined;
   readonly truncated: boolean;
+  readonly planToken: string;
 };
 
 /** A plan counts for as long as the server allows. */
@@ -57,18 +60,36 @@ export function defineRecover(group: WeirCommand): void {
         .conflicts(["since", "finishedSince", "finishedUntil"]),
     )
     .option("--since <time>", "select by event time instead, from this time on", timestamp)
-    .option("--until <time>", "the end of the range (default: no limit)", timestamp);
+    .option("--until <time>", "the end of the range (default: no limit)", timestamp)
+    .addOption(
+      new Option(
+        "--cancellation <name>",
+        "instead of a range, undo exactly this cancellation. weir deliveries recoveries lists the names",
+      )
+        .implies({ mode: "undo-cancel" })
+        .conflicts([
+          "since",
+          "until",
+          "failedSince",
+          "error",
+          "consumer",
+          "consumerVersion",
+          "finishedSince",
+          "finishedUntil",
+        ]),
+    );
   addSelectionOptions(command)
     .addOption(filterOption("only events that match this filter as well as the subscription's filter"))
     .addOption(
       new Option(
         "--mode <mode>",
-        "failed: retry failed deliveries. missing: backfill matching events that have no delivery. all: do both, and resend delivered events, but not cancelled deliveries. undo-cancel: queue cancelled deliveries again, if the subscription's filter matches them",
+        "failed: retry failed deliveries. missing: backfill matching events that have no delivery. all: do both, and resend delivered events, but not cancelled deliveries. undo-cancel: queue cancelled deliveries again. In a range, the subscription's filter must match them",
       )
         .choices(Object.keys(MODES))
         .default("failed"),
     )
     .option("--allow-repeats", "let --mode missing send events again whose deliveries are no longer kept")
+    .addOption(planOption())
     .option("--dry-run", "only show the plan, even with --yes")
     .option("--yes", "start the recovery");
   handle(command, EXPOSE_SCOPES, recover);
@@ -112,7 +133,7 @@ export function howTo(action: string, { dryRun }: PlanOptions): string {
 
 async function recover(context: Context<RecoverOptions>, subscription: string): Promise<void> {
   const { client, options } = context;
-  const { since, failedSince, until, filter, mode, allowRepeats = false } = options;
+  const { since, failedSince, until, filter, mode, cancellation = "", allowRepeats = false } = options;
   const dryRun = options.dryRun ?? !options.yes;
   const selection = selectionOf(options);
   checkRange(options, selection !== undefined);
@@ -123,6 +144,7 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
     until,
     mode: MODES[mode],
     allowRepeats,
+    cancellation,
   };
   function call(isPlan: boolean): Promise<RecoveryResponse> {
     const { deliveries } = client;
@@ -131,6 +153,7 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
       mode: request.mode,
       dryRun: isPlan,
       filter: filter ?? "",
+      planToken: options.plan ?? "",
     };
     if (selection !== undefined) {
       // With --failed-since, --until is a time of finishing too.
@@ -165,7 +188,7 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
     (failedSince ?? selection.finishedSince ?? selection.finishedUntil)
   )
     process.stderr.write("A time of finishing leaves out the deliveries that still wait for a retry.\n");
-  if (mode === "undo-cancel") process.stderr.write(`${UNDO_SKIPS}\n`);
+  if (mode === "undo-cancel" && cancellation === "") process.stderr.write(`${UNDO_SKIPS}\n`);
   if (mode === "all")
     process.stderr.write(
       "This leaves out cancelled deliveries. To queue those again, use --mode undo-cancel.\n",
@@ -182,12 +205,31 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
     process.stderr.write("This may send delivered events again. Narrow the range, or add --allow-repeats.\n");
   if (dryRun && !selectsNothing)
     process.stderr.write(
-      `This is a plan, and nothing was changed. ${howTo("start the recovery", options)}\n`,
+      `This is a plan, and nothing was changed. ${howTo("start the recovery", options)}\n${describeCommand(response, options)}`,
     );
 }
 
-function checkRange({ since, failedSince, mode }: RecoverOptions, hasSelection: boolean): void {
-  if (since === undefined && failedSince === undefined && !hasSelection)
+function describeCommand(plan: RecoveryResponse, options: RecoverOptions): string {
+  return describeExactCommand("recover", plan, {
+    "--mode": options.mode,
+    "--cancellation": options.cancellation,
+    "--failed-since": options.failedSince,
+    "--since": options.since,
+    "--until": options.until,
+    "--error": options.error,
+    "--consumer": options.consumer,
+    "--consumer-version": options.consumerVersion,
+    "--finished-since": options.finishedSince,
+    "--finished-until": options.finishedUntil,
+    "--filter": options.filter,
+    "--allow-repeats": options.allowRepeats,
+  });
+}
+
+function checkRange({ since, failedSince, cancellation, mode }: RecoverOptions, hasSelection: boolean): void {
+  if (cancellation && mode !== "undo-cancel")
+    throw new UsageError("--cancellation undoes a cancellation. Leave out --mode.");
+  if (since === undefined && failedSince === undefined && !cancellation && !hasSelection)
     throw new UsageError(
       "Give the start of the range: --failed-since TIME, or --since TIME for event times. Or select by --error, --consumer, --consumer-version or --finished-since.",
     );

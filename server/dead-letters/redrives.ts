@@ -13,6 +13,7 @@ import {
   RedriveState,
   type StartRedriveRequest,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { databaseTime } from "#postgres/db/clock.ts";
 import {
   controlRedrive,
   getRedrive,
@@ -64,18 +65,38 @@ export function createRedrives(options: DeadLetterOptions): Methods {
     };
   return {
     startRedrive(request, context) {
-      const { selection, savedFilter, maxPerSecond } = readStart(request);
+      const { selection, savedFilter, maxPerSecond, snapshot } = readStart(request);
       const isDry = request.dryRun ?? true;
       return withPermit(context, async () => {
         const warnings = await warnOfConflicts(options, selection);
-        if (isDry) return { ...(await countLetters(options, selection, maxPerSecond, context)), warnings };
+        const now = await databaseTime(db.pool);
+        // With a later time, a redrive would replay the dead letters that it causes.
+        const snapshotTime = snapshot !== undefined && snapshot < now ? snapshot : now;
+        const { counts, truncated } = await countLetters(options, selection, snapshotTime, context.signal);
+        const startedBy = callerOf(context).principal;
+        if (isDry) {
+          auditOutcome(context, { counts, truncated });
+          const redrive: RedriveMessage = {
+            filter: selection.canonical,
+            reason: selection.value.reason ?? "",
+            maxPerSecond,
+            dryRun: true,
+            counts: toCounts(counts),
+            startedBy,
+            snapshotTime: fromMicros(snapshotTime),
+          };
+          return { redrive, truncated, warnings };
+        }
+        context.signal.throwIfAborted();
         const started = await startRedrive(db, {
           id: randomUUID(),
           group: owner.group,
           filter: savedFilter,
           reason: selection.value.reason,
           maxPerSecond,
-          startedBy: callerOf(context).principal,
+          startedBy,
+          snapshotTime,
+          planned: truncated ? undefined : Object.values(counts).reduce((sum, count) => sum + count, 0),
         });
         if (started.begun === undefined) throw alreadyOpen(started.open);
         auditOutcome(context, { redrive: redriveName(started.begun.id) });
@@ -107,6 +128,7 @@ function readStart(request: StartRedriveRequest): {
   selection: Selection;
   savedFilter: string;
   maxPerSecond: number;
+  snapshot: bigint | undefined;
 } {
   const { maxPerSecond } = request;
   const fields = createRequestFields();
@@ -116,40 +138,33 @@ function readStart(request: StartRedriveRequest): {
     const description = `max_per_second is ${maxPerSecond}. Use 1 to ${MAX_RATE}, or 0 for the default of ${DEFAULT_RATE}.`;
     fields.check("max_per_second", description);
   }
+  const snapshot = fields.time("snapshot_time", request.snapshotTime);
   fields.throwIfInvalid();
-  return { selection, savedFilter, maxPerSecond: maxPerSecond === 0 ? DEFAULT_RATE : maxPerSecond };
+  return { selection, savedFilter, snapshot, maxPerSecond: maxPerSecond === 0 ? DEFAULT_RATE : maxPerSecond };
 }
 
-/** Counts the expected outcomes for a dry run, using only the index. */
+/** Counts the expected outcomes, using only the index. */
 async function countLetters(
   options: DeadLetterOptions,
-  { value, canonical }: Selection,
-  maxPerSecond: number,
-  context: HandlerContext,
+  { value }: Selection,
+  snapshotTime: bigint,
+  signal: AbortSignal,
 ) {
+  const selected = { ...value, now: Number(snapshotTime / 1_000n), recordedBefore: snapshotTime };
   const until = performance.now() + options.scanMs;
   const counts: Partial<Record<RedriveOutcome, number>> = {};
   let { after } = value;
   let isTruncated = false;
   do {
-    const page = await selectForReplay(options, { ...value, after, limit: COUNTED_LETTERS, until });
+    const page = await selectForReplay(options, { ...selected, after, limit: COUNTED_LETTERS, until });
     for (const letter of page.deadLetters) {
       const outcome = planByIndex(letter, options.owner)?.action ?? "REPLAYED";
       counts[outcome] = (counts[outcome] ?? 0) + 1;
     }
     after = page.next;
     isTruncated = after !== undefined && (page.truncated || performance.now() >= until);
-  } while (after !== undefined && !isTruncated && !context.signal.aborted);
-  auditOutcome(context, { counts, truncated: isTruncated });
-  const redrive: RedriveMessage = {
-    filter: canonical,
-    reason: value.reason ?? "",
-    maxPerSecond,
-    dryRun: true,
-    counts: toCounts(counts),
-    startedBy: callerOf(context).principal,
-  };
-  return { redrive, truncated: isTruncated };
+  } while (after !== undefined && !isTruncated && !signal.aborted);
+  return { counts, truncated: after !== undefined };
 }
 
 const NAME = /^redrives\/([0-9a-f-]{36})$/;
@@ -181,6 +196,8 @@ function toMessage(redrive: Redrive): RedriveMessage {
     counts: toCounts(redrive.counts),
     startedBy,
     startTime: fromMicros(startedAt),
+    snapshotTime: fromMicros(redrive.snapshotTime),
+    ...(redrive.planned !== undefined && { planned: BigInt(redrive.planned) }),
     updateTime: fromMicros(updatedAt),
     ...(endedAt !== undefined && { endTime: fromMicros(endedAt) }),
     error: redrive.error ?? "",

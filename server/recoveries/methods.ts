@@ -12,26 +12,25 @@ import {
   RecoverySchema,
   RecoveryState,
 } from "#gen/weir/v1/delivery_pb.ts";
+import { databaseTime } from "#postgres/db/clock.ts";
 import { orm } from "#postgres/db/orm.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { readPurgedUntil } from "#postgres/recoveries/purges.ts";
 import {
   cancelRecovery,
   getRecovery,
+  hasRunningRecovery,
   listRecoveries,
   type RecoveryRange,
   type RecoveryView,
+  type Snapshot,
   startRecovery,
 } from "#postgres/recoveries/store.ts";
 import { type LogEnds } from "#postgres/schema/tables/recoveries.ts";
 import { readCutoff } from "#postgres/subscriptions/cancellations.ts";
-import { hasWaitingRetries } from "#postgres/subscriptions/queue.ts";
+import { hasWaitingRetries, type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
-import {
-  type ChildRef,
-  type Restriction,
-  type SubscriptionRef,
-} from "#postgres/subscriptions/restriction.ts";
+import { type ChildRef, type Restriction } from "#postgres/subscriptions/restriction.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
 import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 import { auditOutcome } from "../audit/interceptor.ts";
@@ -47,7 +46,9 @@ import { readChildName, readParents } from "../subscriptions/names.ts";
 import { formatTime } from "../status/problem.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { planRecovery } from "./dry-run.ts";
+import { decodePlanToken, encodePlanToken } from "./plan-token.ts";
 import { EARLIEST, readCancel, readRecover, readRecoverSelected, type RecoveryRequest } from "./requests.ts";
+import { resolveRange } from "./undo.ts";
 import { CATCH_UP_GAP, warnOfCancellation, warnOfWaitingRetries } from "./warnings.ts";
 
 type Methods =
@@ -57,6 +58,19 @@ type Methods =
   | "getRecovery"
   | "listRecoveries"
   | "cancelRecovery";
+
+/** A call that plans or starts a recovery. Its range includes its snapshot. */
+interface Call extends RecoveryRequest {
+  readonly subscription: SubscriptionRow;
+  readonly context: HandlerContext;
+}
+
+/** The fields of such a call that do not select deliveries. */
+interface Options {
+  readonly dryRun?: boolean | undefined;
+  readonly planToken: string;
+  readonly allowRepeats?: boolean;
+}
 
 /** A dry run stops after this long, or after half the time left until the call's deadline. */
 const MAX_DRY_RUN_MS = 10_000;
@@ -93,13 +107,11 @@ export function createRecoveryMethods(
     throw toConnectError({ code: Code.NotFound, reason: "RECOVERY_NOT_FOUND", message });
   }
 
-  async function dryRun(ref: SubscriptionRef, range: RecoveryRange, context: HandlerContext) {
+  async function dryRun({ ref, subscription, range, context }: Call) {
     const { signal } = context;
     const isOperator = ref.restriction.tenant === undefined;
     const limitMs = isOperator ? MAX_DRY_RUN_MS : MAX_TENANT_DRY_RUN_MS;
     const endsAt = performance.now() + Math.min(limitMs, (context.timeoutMs() ?? Infinity) / 2);
-    const subscription = found(await findSubscription(database, ref, signal), ref);
-    requireDeliveries(subscription);
     const { counts, warnings, truncated } = await planRecovery(database, store, subscription, range, {
       endsAt,
       signal,
@@ -119,11 +131,11 @@ export function createRecoveryMethods(
   }
 
   /** Rejects a backfill that may send events again, because retention has removed their deliveries. */
-  async function checkRepeats(ref: SubscriptionRef, range: RecoveryRange, context: HandlerContext) {
-    const { key } = found(await findSubscription(database, ref, context.signal), ref);
-    const purgedUntil = await readPurgedUntil(orm(database.pool), key);
+  async function checkRepeats(call: Call) {
+    const { subscription, range } = call;
+    const purgedUntil = await readPurgedUntil(orm(database.pool), subscription.key);
     if (purgedUntil === null) return;
-    const { recovery, truncated } = await dryRun(ref, range, context);
+    const { recovery, truncated } = await dryRun(call);
     if (recovery.counts!.mayRepeat > 0n || (truncated && range.since <= purgedUntil))
       throw failedPrecondition(
         "RECOVERY_MAY_REPEAT",
@@ -131,11 +143,7 @@ export function createRecoveryMethods(
       );
   }
 
-  async function start(
-    ref: SubscriptionRef,
-    range: RecoveryRange,
-    context: HandlerContext,
-  ): Promise<Recovery> {
+  async function start({ ref, range, context }: Call): Promise<Recovery> {
     const tenant = ownerOf(ref.id);
     const limit = tenant === undefined ? Infinity : (await tenantLimits(tenant, context.signal)).recoveries;
     const started = await transaction(database, async (tx) => {
@@ -157,41 +165,71 @@ export function createRecoveryMethods(
   }
 
   /** The advice names the console and the CLI, so it is not for tenants, who read it in the portal. */
-  async function adviseRetryNow(ref: SubscriptionRef, { mode, selection }: RecoveryRange): Promise<string[]> {
+  async function adviseRetryNow({ ref, subscription, range }: Call): Promise<string[]> {
+    const { mode, selection } = range;
     if ((mode !== "FAILED" && mode !== "ALL") || selection || ref.restriction.tenant !== undefined) return [];
-    const { key, destination } = found(await findSubscription(database, ref), ref);
+    const { key, destination } = subscription;
     if (destination.kind === "follow-up") return [];
     return (await hasWaitingRetries(database, key)) ? [warnOfWaitingRetries(ref.id)] : [];
   }
 
-  function run<Request extends { readonly dryRun?: boolean | undefined; readonly allowRepeats?: boolean }>(
+  /** A plan fixes its time before it reads the log's ends, so that whatever was stored by then is below those. */
+  async function takeSnapshot(
+    { key }: SubscriptionRow,
+    { mode }: RecoveryRange,
+    isPlan: boolean,
+  ): Promise<Snapshot> {
+    const isCancel = mode === "CANCEL";
+    return {
+      snapshotAt: isPlan ? await databaseTime(database.pool) : null,
+      followsRecovery: isPlan && isCancel && (await hasRunningRecovery(database, key)),
+      logEnds: isCancel ? await readLogEnds() : null,
+    };
+  }
+
+  async function planOrStart(call: Call, request: Options) {
+    const { ref, range } = call;
+    const carryOut = async () => (request.dryRun === false ? { recovery: await start(call) } : dryRun(call));
+    if (range.mode !== "CANCEL") {
+      if (range.mode === "MISSING" && request.dryRun === false && !request.allowRepeats)
+        await checkRepeats(call);
+      const warnings = await adviseRetryNow(call);
+      const response = await carryOut();
+      response.recovery.warnings.push(...warnings);
+      return response;
+    }
+    // Before counting, so that an event that is stored meanwhile is in one of the two.
+    const { unstored } = await readCutoff(database.pool, range);
+    const response = await carryOut();
+    response.recovery.warnings.push(
+      ...warnOfCancellation(range, unstored, ref.restriction.tenant === undefined),
+    );
+    response.recovery.hasUnstoredEvents = unstored > 0n;
+    return response;
+  }
+
+  function run<Request extends Options>(
     read: (request: Request, context: HandlerContext) => RecoveryRequest,
     request: Request,
     context: HandlerContext,
   ) {
     requireScope(context, "events.read");
-    const { ref, range } = read(request, context);
-    const planOrStart = async (of: RecoveryRange) =>
-      request.dryRun === false ? { recovery: await start(ref, of, context) } : dryRun(ref, of, context);
+    const asked = read(request, context);
+    const { ref } = asked;
+    const isPlan = request.dryRun !== false;
     return withPermit(context, async () => {
-      await requireReadable(database, range.filter);
-      if (range.mode !== "CANCEL") {
-        if (range.mode === "MISSING" && request.dryRun === false && !request.allowRepeats)
-          await checkRepeats(ref, range, context);
-        const warnings = await adviseRetryNow(ref, range);
-        const response = await planOrStart(range);
-        response.recovery.warnings.push(...warnings);
-        return response;
-      }
-      const cancellation = { ...range, logEnds: await readLogEnds() };
-      // Before counting, so that an event that is stored meanwhile is in one of the two.
-      const { unstored } = await readCutoff(database.pool, cancellation);
-      const response = await planOrStart(cancellation);
-      const warnings = [
-        ...response.recovery.warnings,
-        ...warnOfCancellation(cancellation, unstored, ref.restriction.tenant === undefined),
-      ];
-      return { ...response, recovery: { ...response.recovery, warnings, hasUnstoredEvents: unstored > 0n } };
+      await requireReadable(database, asked.range.filter);
+      const subscription = found(await findSubscription(database, ref, context.signal), ref);
+      requireDeliveries(subscription);
+      const range = await resolveRange(database, subscription, asked);
+      const planned = { subscription, range, log: persist, cipher: await viewerOf(context) };
+      const snapshot =
+        request.planToken === ""
+          ? await takeSnapshot(subscription, range, isPlan)
+          : decodePlanToken(request.planToken, planned);
+      const call = { ref, subscription, range: { ...range, ...snapshot }, context };
+      const response = await planOrStart(call, request);
+      return { ...response, planToken: isPlan ? encodePlanToken(snapshot, planned) : "" };
     });
   }
 
@@ -236,7 +274,7 @@ export function createRecoveryMethods(
 }
 
 function toRangeFields(subscriptionId: string, range: RecoveryRange) {
-  const { mode, since, until, byFailureTime, filter, selection } = range;
+  const { mode, since, until, byFailureTime, filter, selection, undoes } = range;
   const start = (mode === "CANCEL" || selection) && since === EARLIEST ? undefined : fromMicros(since);
   return {
     subscription: formatSubscriptionName(subscriptionId),
@@ -248,6 +286,7 @@ function toRangeFields(subscriptionId: string, range: RecoveryRange) {
         ? { selection: toSelectionMessage(selection) }
         : { includeWaiting: true })),
     until: fromOptionalMicros(until),
+    cancellation: undoes ? formatChildName("recoveries", subscriptionId, undoes) : "",
     incomplete: mode === "CANCEL" && !range.logEnds,
   };
 }

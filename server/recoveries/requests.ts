@@ -1,6 +1,6 @@
 import { type HandlerContext } from "@connectrpc/connect";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
-import { ownerOf } from "#core/subscriptions/name.ts";
+import { ownerOf, parseChildName } from "#core/subscriptions/name.ts";
 import { allowedFieldsOf } from "#core/filter/field.ts";
 import {
   type CancelDeliveriesRequest,
@@ -29,6 +29,7 @@ const MODES = ["FAILED", "MISSING", "ALL", "UNDO_CANCEL"] as const;
 
 /** @throws ConnectError listing every violation in the request. */
 export function readRecover(request: RecoverDeliveriesRequest, context: HandlerContext): RecoveryRequest {
+  if (request.cancellation !== "") return readUndo(request, context);
   const fields = createRequestFields();
   const { ref, filter } = readTarget(request, context, fields);
   const byFailureTime = request.failedSince !== undefined;
@@ -52,6 +53,34 @@ export function readRecover(request: RecoverDeliveriesRequest, context: HandlerC
   const range = { mode: mode!, since: since!, until, byFailureTime, filter };
   // A recovery with a selection includes the retrying deliveries, and this selection leaves nothing out.
   return { ref: ref!, range: request.includeWaiting ? { ...range, selection: {} } : range };
+}
+
+/** The start of the range is left to `resolveRange`. */
+function readUndo(request: RecoverDeliveriesRequest, context: HandlerContext): RecoveryRequest {
+  const fields = createRequestFields();
+  const { ref, filter } = readTarget(request, context, fields);
+  const name = fields.take(
+    parseChildName("recoveries", request.cancellation, ref?.restriction.tenant),
+    "cancellation",
+  );
+  if (ref && name && name.subscription !== ref.id)
+    fields.check("cancellation", "It belongs to another subscription.");
+  if (request.mode !== RecoveryMode.UNDO_CANCEL)
+    fields.check("cancellation", "Use it only with RECOVERY_MODE_UNDO_CANCEL.");
+  if ((request.since ?? request.failedSince ?? request.until) !== undefined || request.includeWaiting)
+    fields.check("cancellation", "It cannot be combined with since, failed_since, until or include_waiting.");
+  fields.throwIfInvalid();
+  return {
+    ref: ref!,
+    range: {
+      mode: "UNDO_CANCEL",
+      since: EARLIEST,
+      until: null,
+      byFailureTime: true,
+      filter,
+      undoes: name!.id,
+    },
+  };
 }
 
 /** @throws ConnectError listing every violation in the request. */

@@ -70,7 +70,7 @@ export async function warnOfRetry({ tx, subscription }: LockedQueue, id: bigint)
 
 /** Says what a cancellation leaves out. A tenant learns nothing about the log, which holds everyone's events. */
 export function warnOfCancellation(
-  { logEnds }: RecoveryRange,
+  { logEnds, followsRecovery }: RecoveryRange,
   unstored: bigint,
   isOperator: boolean,
 ): string[] {
@@ -79,6 +79,7 @@ export function warnOfCancellation(
     !logEnds && "The event log cannot be reached, so this covers only stored events.",
     unstored > 0n &&
       `Accepted events that are not stored yet: ${count(unstored)}. They are not counted here, but those that match are cancelled too.`,
+    followsRecovery === true && COVERS_RUNNING_RECOVERY,
     "Events that still wait in an outbox are not covered. If there are any, pause the subscription, and cancel again once they are published.",
   ].filter((warning) => warning !== false);
 }
@@ -129,6 +130,9 @@ const CANNOT_UNDO =
 /** What a command says if it lets a delivery wait behind a scheduled one for longer than the maximum age. */
 export const EXPIRES_BEHIND_DELAY =
   "Some deliveries can fail as EXPIRED without an attempt, because they wait for a scheduled delivery of their key for longer than the maximum age. To avoid that, raise or remove the maximum age until the scheduled deliveries have been sent.";
+
+const COVERS_RUNNING_RECOVERY =
+  "A recovery is running. The matching deliveries that it queues until the cancellation starts are not counted here, but are cancelled too.";
 
 /** What a catch-up says once it was stopped. */
 export const CATCH_UP_GAP =

@@ -162,6 +162,8 @@ function toHealthMessage(
       : "",
     failed: BigInt(failed),
     failedCapped: failed >= countLimit,
+    withdrawn: BigInt(view.withdrawn?.count ?? 0),
+    withdrawnCapped: view.withdrawn?.isCapped ?? false,
     lastFailureTime: fromOptionalMicros(view.lastFailure),
     lastError: lastErrorOf(view, context),
     lastErrorTime: fromOptionalMicros(lastErrorAt),

@@ -61,7 +61,6 @@ test("plans a cancellation, carries it out with --yes, and prints a command that
   expect(stderr).toMatch(
     /^Paused .*\nDeliveries to cancel: 1\.\n[^]*stays paused.* weir subscriptions resume /,
   );
-  expect(stderr).toMatch(/also undoes later cancellations of matching events.*\n.*An undo skips/);
   await startDeliverRole(fixture.weir);
   await untilIdle(queue);
   await queue.until("wrong", "CANCELLED");
@@ -69,15 +68,13 @@ test("plans a cancellation, carries it out with --yes, and prints a command that
     /completed +cancel +0 +1 .*events until 2100-.*wrong/,
   );
 
-  const undo = /To undo it, run: weir deliveries (.*)/.exec(stderr)![1]!.replaceAll("'", "");
-  expect(await deliveries(undo.replace(/--filter \S+/, "--filter type=other"))).toMatchObject({
-    stdout: expect.stringMatching(/^To retry +0$/m) as string,
-    stderr: expect.stringContaining("An undo skips") as string,
-  });
-  await deliveries(`cancel ${(await queue.delivery("right")).name}`);
+  const undo = /To undo it, run: weir deliveries (.*)/.exec(stderr)![1]!;
+  expect((await deliveries(`${undo} --filter type=other`)).stdout).toMatch(/^To retry +0$/m);
+  await queue.publish({ id: "by-hand", type: "wrong" });
+  for (const id of ["right", "by-hand"]) await deliveries(`cancel ${(await queue.delivery(id)).name}`);
   expect(await deliveries(`${undo} --yes`)).toMatchObject({ code: 0 });
   await queue.until("wrong", "PENDING");
-  for (const id of ["earlier", "right"])
+  for (const id of ["earlier", "right", "by-hand"])
     expect((await queue.delivery(id)).state).toBe(DeliveryState.CANCELLED);
 });
 
@@ -133,12 +130,40 @@ test("stops a running recovery only if told to, and on a terminal offers that an
   expect(await recoveriesOf(queue)).toHaveLength(2);
 });
 
-test("lists a leased delivery as cancelled, and repeats no relative time in the undo", async () => {
+test("keeps to a plan that is confirmed on a terminal, or with the command that it prints", async () => {
+  const queue = await fixture.pull({});
+  await startDeliverRole(fixture.weir);
+  await queue.publish("a");
+  const cancel = ["deliveries", "cancel", queue.name, "--all", "--pause"];
+  const running = startCommand(cancel, { cwd: tmpdir(), env, isOnTerminal: true });
+  await expect.poll(() => running.written).toContain("Type cancel");
+  await queue.publish("b");
+  running.type("cancel\n");
+  expect(await running.ended).toMatchObject({ code: 0 });
+  await untilIdle(queue);
+  expect((await recoveriesOf(queue))[0]!.counts).toMatchObject({ cancelled: 1n });
+
+  const printedBy = async (words: string): Promise<string> =>
+    /exactly this plan, run: weir deliveries (.*)/.exec((await deliveries(words)).stderr)![1]!;
+  const undo = await printedBy(`recover ${queue.name} --mode undo-cancel --failed-since now-1h`);
+  const cancelRest = await printedBy(`cancel ${queue.name} --since now-1h`);
+  await queue.publish("c");
+  for (const command of [cancelRest, undo]) {
+    expect(await deliveries(command)).toMatchObject({ code: 0 });
+    await untilIdle(queue);
+  }
+  expect((await queue.deliveries()).map(({ state }) => state)).toEqual([
+    DeliveryState.PENDING,
+    DeliveryState.CANCELLED,
+    DeliveryState.PENDING,
+  ]);
+});
+
+test("lists a leased delivery as cancelled", async () => {
   const queue = await fixture.pull({});
   await queue.publish("a");
   await fixture.clients.deliveries.pullDeliveries({ subscription: queue.name });
-  const { stderr } = await deliveries(`cancel ${queue.name} --filter id=a\tOR\ttime>now-1h --yes`);
-  expect(stderr).toMatch(/--failed-since \S+\n/);
+  await deliveries(`cancel ${queue.name} --filter id=a --yes`);
   await startDeliverRole(fixture.weir);
   await untilIdle(queue);
   expect((await deliveries(`list ${queue.name}`)).stdout).toContain("pending (CANCELLED)");

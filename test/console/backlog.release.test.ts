@@ -54,8 +54,7 @@ it("an operator stops a recovery, pauses, cancels by filter, and undoes that", a
 
   await button(page, "Undo…").click();
   await expectCount(page, 2);
-  await expectText(page.getByRole("dialog"), /^type = /);
-  await expectText(page.getByRole("dialog"), "An undo skips");
+  await expectText(page.getByRole("dialog"), "The deliveries of the cancellation at");
   await confirm(page, "recover", "Start recovery");
   await countOf(name, DeliveryState.PENDING).toBe(3);
 

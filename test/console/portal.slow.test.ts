@@ -10,8 +10,9 @@ import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts"
 import { button, confirm, expectText, review, rows } from "../support/console/admin.ts";
 import { CAPTURED, PLACED, reviewPortal, usePortal } from "./portal.ts";
 import { HOSTILE_HTML } from "../support/console/fixture.ts";
+import { sql } from "../support/server/poison.ts";
 
-const { suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal();
+const { SITE, suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal();
 
 function verified(receiver: Receiver, secret: string | null): unknown {
   const { body, headers } = receiver.requests.at(-1)!;
@@ -210,6 +211,100 @@ describe("a tenant", () => {
     await send("globex", CAPTURED, "2044");
     await expectText(page, "orders/2044");
     await reviewPortal(page, "live");
+  });
+});
+
+describe("what happened to a tenant's deliveries", () => {
+  it("includes how many were cancelled because their type is no longer offered", async () => {
+    const type = "com.acme.trial.ended";
+    const eventType = { name: `eventTypes/${type}`, public: true };
+    await operator().eventTypes.updateEventType({ eventType });
+    const name = await addEndpoint("withdrawn", "Everything", `${SITE}/hook`);
+    await operator().subscriptions.pauseSubscription({ name });
+    await addEndpoint("withdrawn", "Trials", `${SITE}/hook`, `type = "${type}" id = none`);
+    await send("withdrawn", type, "trial-1", "trial-2");
+    const { portalUrl } = await operator().tenants.createTenantToken({ parent: "tenants/withdrawn" });
+    const page = await suite.visit(portalUrl, SITE, { pollsOften: true });
+    await expectText(rows(page, "Endpoints").last(), "Active");
+
+    await operator().eventTypes.deleteEventType({ name: eventType.name, maxDroppedDeliveries: 2 });
+    await expectText(rows(page, "Endpoints").last(), "Receives nothing");
+    const notice = /no longer offer an event type, so we cancelled 2 deliveries/;
+    await expectText(page, notice);
+    await countOf(name, DeliveryState.CANCELLED).toBe(2);
+    await rows(page, "Endpoints").getByRole("link", { name: "Everything" }).click();
+    await expectText(page, "No deliveries to show");
+    await expectText(page, notice);
+    expect(await page.getByRole("main").textContent()).not.toMatch(/trial|We keep its events/);
+    await reviewPortal(page, "withdrawn");
+    await openSection(page, "Deliveries");
+    await expectText(page, notice);
+  });
+
+  it("includes a discard, which keeps to its plan and can be undone", async () => {
+    const name = await addEndpoint("discards", "Production", `${SITE}/hook`);
+    await operator().subscriptions.pauseSubscription({ name });
+    await send("discards", PLACED, "discarded-1", "discarded-2");
+    const page = await openPortal("discards", `endpoint?name=${name}`);
+    await button(page, "Discard waiting…").click();
+    await button(page, "Review plan").click();
+    await expectText(page, "We will discard 2 waiting deliveries.");
+    await send("discards", PLACED, "stopped");
+    await confirm(page, "discard", "Discard");
+    await expectText(page, "Discarded 2 deliveries");
+
+    const waiting = await operator().deliveries.listDeliveries({
+      parent: name,
+      state: DeliveryState.PENDING,
+    });
+    await operator().deliveries.cancelDelivery({ name: waiting.deliveries[0]!.name });
+    await button(page, "Undo…").click();
+    await expectText(page, "We will send 2 discarded deliveries.");
+    await reviewPortal(page, "undo-discard");
+    await button(page, "Send").click();
+    await countOf(name, DeliveryState.PENDING).toBe(2);
+    await countOf(name, DeliveryState.CANCELLED).toBe(1);
+  });
+
+  it("includes the header that must be entered again, and nothing is said to be sent", async () => {
+    const name = await addEndpoint("moved", "Production", `${SITE}/hook`);
+    const update = (value: { url?: string; headers?: Record<string, string> }, path: string) =>
+      operator().subscriptions.updateSubscription({
+        subscription: { name, destination: { case: "webhook", value } },
+        updateMask: { paths: [path] },
+      });
+    await update({ headers: { "X-API-Key": "secret" } }, "webhook.headers");
+    await using newHost = await startReceiver();
+    await update({ url: newHost.url }, "webhook.url");
+    await send("moved", PLACED, "waits");
+    const page = await openPortal("moved", `endpoint?name=${name}`);
+    await button(page, "Send missed…").click();
+    await button(page, "Review plan").click();
+    const dialog = page.getByRole("dialog");
+    await expectText(dialog, "We have not given up");
+    expect(await dialog.textContent()).toMatch(/Nothing is sent.*X-API-Key/);
+    expect(await dialog.textContent()).not.toContain("will be sent now");
+    expect(await button(dialog, "Send").isDisabled()).toBe(true);
+    await reviewPortal(page, "missing-header");
+  });
+
+  it("includes since when they are late, in the tenant's time zone", async () => {
+    await using receiver = await startReceiver(
+      (_, response) => void response.writeHead(429, { "retry-after": "600" }).end(),
+    );
+    const name = await addEndpoint("throttled", "Production", receiver.url);
+    await send("throttled", PLACED, "late");
+    await countOf(name, DeliveryState.RETRYING).toBe(1);
+    const back = (column: string) => `${column} = ${column} - interval '1 day'`;
+    await sql(
+      suite.weir,
+      `update delivery.delivery set ${["created_at", "queued_at", "stored_at"].map(back).join()} where event_id = 'late';
+      update delivery.subscription set ${["created_at", "updated_at"].map(back).join()} where tenant = 'throttled'`,
+    );
+    const page = await openPortal("throttled", `endpoint?name=${name}`);
+    expect(await page.getByText("has been late since").textContent()).toMatch(
+      /late since \d{4}-\d\d-\d\d \d\d:\d\d:\d\d\./,
+    );
   });
 });
 

@@ -85,6 +85,20 @@ describe.runIf(hasHistory())("filters beside and after 0.14.0", { timeout: 90_00
     expect(created.subscription!.expect!.filter).toBe("(id = a OR id = b)");
   });
 
+  test("the older worker leaves a cancellation with a plan to an upgraded one", async () => {
+    const { deliveries } = current.clients;
+    const queue = await current.pull();
+    await queue.publish("planned");
+    const request = { subscription: queue.name, all: true };
+    const { planToken } = await deliveries.cancelDeliveries(request);
+    await queue.publish("later");
+    const { name } = (await deliveries.cancelDeliveries({ ...request, planToken, dryRun: false })).recovery!;
+    const read = async () => (await deliveries.getRecovery({ name })).recovery!;
+    await expect.poll(async () => (await read()).error, SLOWLY).toContain("too old for this recovery");
+    expect((await read()).counts).toMatchObject({ cancelled: 0n });
+    await deliveries.cancelRecovery({ name });
+  });
+
   test("nothing saves a list that is too long, or timestamp()", async () => {
     const { deliveries, erasures, deadLetters, subscriptions } = current.clients;
     const { name } = byText;

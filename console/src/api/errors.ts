@@ -19,13 +19,17 @@ const MESSAGES: Readonly<Partial<Record<Reason, string>>> = {
     TENANT_NOT_FOUND: "This link is for another account.",
     INVALID_NAME: "This link is incomplete or mistyped.",
     WRONG_DESTINATION: "That is not possible for this kind of endpoint.",
+    CANCELLATION_NOT_RECORDED:
+      "This cannot be undone in one step. Choose Send missed, and then Discarded deliveries.",
     RECOVERY_NOT_FOUND: "This is no longer running.",
     RECOVERY_OPEN: "We are still sending or discarding past events for this endpoint. Wait for that to end.",
   }),
 };
 
-/** What people call the field at a path such as "subscription.webhook.oauth.client_id": "Client ID". */
+/** What people call the field at a path such as "subscription.webhook.oauth.client_id": "Client ID". A header keeps its name. */
 export function fieldLabel(path: string): string {
+  const header = /(?:^|\.)(?:event_)?headers\.(.+)$/.exec(path)?.[1];
+  if (header !== undefined) return header;
   const name = path
     .replaceAll(/\[.*?\]/g, "")
     .split(".")

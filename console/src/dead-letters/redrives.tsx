@@ -9,7 +9,7 @@ import { api, LIVE } from "../admin/clients.ts";
 import { DetailPage, Pager, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { Count, idOf, labelOf, Text } from "../admin/values.tsx";
 import { formatCount, plural } from "../lib/format.ts";
-import { href, useUrlState } from "../lib/url-state.ts";
+import { href } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
@@ -176,13 +176,12 @@ export function RedriveDetail({ name }: { readonly name: string }) {
   );
 }
 
-function PlannedProgress({ redrive: { counts, state } }: { readonly redrive: Redrive }) {
-  const planned = Number(useUrlState("planned")[0]);
-  if (!Number.isInteger(planned) || planned <= 0) return null;
+function PlannedProgress({ redrive: { counts, state, planned } }: { readonly redrive: Redrive }) {
+  if (!planned) return null;
   const done = Number((counts?.replayed ?? 0n) + skippedOf(counts));
   return (
     <>
-      <Progress label="Redrive progress" value={done / planned} tone={TONES[state] ?? "neutral"} />
+      <Progress label="Redrive progress" value={done / Number(planned)} tone={TONES[state] ?? "neutral"} />
       <span className="muted">
         {formatCount(done)} of {formatCount(planned)} planned
       </span>

@@ -7,7 +7,7 @@ import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { TextField } from "../ui/forms/fields.tsx";
-import { RedriveSummary, scopeOf, skippedOf } from "./redrive-counts.tsx";
+import { RedriveSummary, scopeOf } from "./redrive-counts.tsx";
 
 const TITLE = "Start a redrive";
 const DESCRIPTION =
@@ -51,11 +51,10 @@ export function StartRedriveDialog({ onClose }: { readonly onClose: () => void }
       }
       phrase="redrive"
       action="Start redrive"
-      run={async ({ redrive: plan, truncated }) => {
-        const { redrive } = await api.deadLetters.startRedrive({ ...request, dryRun: false });
-        // A redrive does not know its total, so the progress bar uses the plan's.
-        const planned = (plan?.counts?.replayed ?? 0n) + skippedOf(plan?.counts);
-        setParams({ name: redrive?.name, planned: truncated ? undefined : String(planned) });
+      run={async ({ redrive: plan }) => {
+        const { snapshotTime } = plan!;
+        const { redrive } = await api.deadLetters.startRedrive({ ...request, snapshotTime, dryRun: false });
+        setParams({ name: redrive?.name });
       }}
       onClose={onClose}
     >

@@ -12,7 +12,7 @@ export function useEndpoints() {
   });
 }
 
-/** The public event types, in the order of their names. */
+/** The public event types, in the order of their names. An open page notices within a minute if they change. */
 export function useCatalogue() {
   return useQuery({
     queryKey: ["catalogue"],
@@ -21,6 +21,7 @@ export function useCatalogue() {
       return pages.flatMap((page) => page.eventTypes);
     },
     staleTime: 60_000,
+    refetchInterval: 60_000,
   });
 }
 

@@ -1,6 +1,5 @@
 import { useState } from "react";
 
-import { type Recovery } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import {
   findRunningRecovery,
@@ -50,18 +49,18 @@ export function CancelDialog({ subscription: { name, state }, onClose }: CancelD
   const request = { subscription: name, filter, since: range.since, until: range.until };
   const isActive = state === SubscriptionState.ACTIVE;
   async function plan() {
-    const counted = await cancelDeliveries(request, true);
+    const counted = await cancelDeliveries(request);
     return { counted, running: await findRunningRecovery(api, name) };
   }
-  async function run({ running }: { readonly running: Recovery | undefined }): Promise<void> {
+  async function run({ counted, running }: Awaited<ReturnType<typeof plan>>): Promise<void> {
     await prepareCancellation(api, name, { pauses: pauses && isActive, running });
-    await cancelDeliveries(request, false);
+    await cancelDeliveries(request, counted);
     setListParams({ tab: "recoveries" });
   }
   return (
     <ConfirmDialog
       title={title}
-      description="A worker cancels these deliveries. Later events are sent as usual. You can undo the cancellation for the deliveries that match the subscription's filter."
+      description="A worker cancels these deliveries. Events that arrive after this plan was made are sent as usual. You can undo the cancellation."
       plan={plan}
       blocked={({ counted, running }) => {
         if (running) return stops ? undefined : "Stop the running recovery, or wait for it.";

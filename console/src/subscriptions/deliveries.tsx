@@ -116,12 +116,21 @@ interface DeliveriesProps {
   readonly columns?: readonly Column<Delivery>[];
   /** The address of a delivery's page. Default: this page, with the delivery's name. */
   readonly hrefOf?: (name: string) => string;
+  /** The heading if there are no deliveries at all. */
+  readonly emptyTitle?: string | undefined;
   /** Explains why there are no deliveries at all. */
   readonly children: ReactNode;
 }
 
 /** The deliveries of a subscription, newest first. */
-export function Deliveries({ parent, filter = {}, columns = COLUMNS, hrefOf, children }: DeliveriesProps) {
+export function Deliveries({
+  parent,
+  filter = {},
+  columns = COLUMNS,
+  hrefOf,
+  emptyTitle = "No deliveries yet",
+  children,
+}: DeliveriesProps) {
   const [chosen] = useUrlState("state");
   const [webhookId] = useUrlState("webhook-id");
   const state = STATES.find(({ value }) => value === chosen)?.state ?? DeliveryState.UNSPECIFIED;
@@ -150,7 +159,7 @@ export function Deliveries({ parent, filter = {}, columns = COLUMNS, hrefOf, chi
               ) : webhookId !== "" ? (
                 <EmptyState icon={Send} title={`No ${chosen} delivery has this webhook-id`} />
               ) : state === DeliveryState.UNSPECIFIED ? (
-                <EmptyState icon={Send} title="No deliveries yet">
+                <EmptyState icon={Send} title={emptyTitle}>
                   {children}
                 </EmptyState>
               ) : (

@@ -23,7 +23,7 @@ import { Stat } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/forms/fields.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";
-import { Time } from "../ui/time.tsx";
+import { Time, WithLocalTimes } from "../ui/time.tsx";
 import { SubscriptionActions } from "./actions.tsx";
 import { AttemptCharts } from "./charts.tsx";
 import { DeliveryFilters } from "./deliveries.tsx";
@@ -159,7 +159,8 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
         <strong>
           Weir disabled this subscription <Time value={disableTime} relative />.
         </strong>{" "}
-        {disabledReason} Deliveries are still collected, and are sent when you resume it.
+        <WithLocalTimes>{disabledReason}</WithLocalTimes> Deliveries are still collected, and are sent when
+        you resume it.
       </Notice>
     );
   }

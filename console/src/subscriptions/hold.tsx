@@ -9,13 +9,18 @@ import { IS_PORTAL } from "../api/environment.ts";
 import { formatTime } from "../lib/format.ts";
 import { zone } from "../lib/preferences.ts";
 import { Notice } from "../ui/feedback.tsx";
+import { destinationOf } from "./destinations/kinds.ts";
 
-// An open circuit, or a wait that the endpoint has asked for, holds back every delivery. A retry or a recovery only queues
+// Missing credentials, an open circuit, or a wait that the endpoint has asked for hold back every delivery. A retry or a recovery only queues
 // deliveries, so it must not seem to have sent them.
 
 /** Says why a subscription holds back its deliveries, and until when. Returns "" if it does not. */
 export function describeHold(subscription: Subscription | undefined): string {
-  if (subscription === undefined || !isHeld(subscription)) return "";
+  if (subscription === undefined) return "";
+  const missing = destinationOf(subscription).missingCredentials;
+  if (missing !== "")
+    return `Nothing is sent until you edit the ${IS_PORTAL ? "endpoint" : "subscription"} to enter these credentials again or remove them: ${missing}.`;
+  if (!isHeld(subscription)) return "";
   const { holdTime, nextProbeTime } = subscription.health ?? {};
   if (subscription.condition?.code === "THROTTLED") {
     const until = holdTime ? ` until ${formatTime(holdTime, zone.get())}` : "";
@@ -25,6 +30,12 @@ export function describeHold(subscription: Subscription | undefined): string {
   return IS_PORTAL
     ? `The endpoint kept failing, so deliveries wait until a trial request succeeds. The next one is due ${when}.`
     : `The circuit is open, so deliveries wait until a probe succeeds. The next probe is due ${when}.`;
+}
+
+/** Like {@link describeHold}, followed by `remedy` if Send now would end the hold. */
+export function describeHoldWith(subscription: Subscription | undefined, remedy: string): string {
+  const text = describeHold(subscription);
+  return subscription && isHeld(subscription) ? `${text} ${remedy}` : text;
 }
 
 /** Reads a subscription after a retry. The retry has succeeded, so a failure of this read only returns undefined. */
@@ -54,12 +65,12 @@ interface HoldNoticeProps {
   readonly action?: ReactNode;
 }
 
-/** Explains a subscription's hold, if it has one. */
+/** Explains a subscription's hold, if it has one. It shows `action` only if Send now would end the hold. */
 export function HoldNotice({ subscription, action }: HoldNoticeProps) {
   const text = describeHold(subscription);
   return (
     text !== "" && (
-      <Notice tone="warning" action={action}>
+      <Notice tone="warning" action={subscription && isHeld(subscription) && action}>
         {text}
       </Notice>
     )

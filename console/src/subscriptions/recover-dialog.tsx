@@ -39,7 +39,7 @@ export const MODES = [
   {
     value: "UNDO_CANCEL",
     label: "Cancelled deliveries",
-    hint: "Undo a cancellation, and queue the cancelled deliveries again.",
+    hint: "Queue everything again that was cancelled in a period. To undo one cancellation, use Undo under Recoveries.",
   },
 ] as const;
 
@@ -96,7 +96,9 @@ interface RecoveryPlanProps {
 }
 
 /** Shows the server's count, starts the recovery, and opens the subscription's list of recoveries. */
-export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
+export function RecoveryPlan({ request: initial, onClose }: RecoveryPlanProps) {
+  // A plan is valid only for its own request, and a range such as "the last hour" moves with each render.
+  const [request] = useState(initial);
   const [, navigate] = useLocation();
   const [allowRepeats, setAllowRepeats] = useState(false);
   const name = request.subscription;
@@ -105,15 +107,15 @@ export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
     <ConfirmDialog
       title={`Recover deliveries of ${subscriptionLabel(name)}`}
       description="A worker queues these deliveries. Once sent, they cannot be recalled."
-      plan={() => recover(request, true)}
+      plan={() => recover(request)}
       blocked={(plan) => {
         if (needsRepeats(plan) && !allowRepeats) return "Accept the repeats, or choose a later start.";
         return isEmpty(plan) ? "There is nothing to recover." : undefined;
       }}
       phrase="recover"
       action="Start recovery"
-      run={() =>
-        recover({ ...request, allowRepeats }, false).then(() =>
+      run={(plan) =>
+        recover({ ...request, allowRepeats }, plan).then(() =>
           navigate(href("/subscriptions", { name, tab: "recoveries" })),
         )
       }
@@ -124,7 +126,9 @@ export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
           <TenantNotice name={name}>Its endpoint will get these events, however old they are.</TenantNotice>
           <PlanSummary plan={plan} />
           <HoldNotice subscription={data?.subscription} />
-          {request.mode === RecoveryMode.UNDO_CANCEL && <Notice tone="neutral">{UNDO_SKIPS}</Notice>}
+          {request.mode === RecoveryMode.UNDO_CANCEL && !request.cancellation && (
+            <Notice tone="neutral">{UNDO_SKIPS}</Notice>
+          )}
           {Boolean(plan.recovery?.counts?.replayed) && (
             <Notice tone="warning">
               The receiver gets {plural(plan.recovery?.counts?.replayed ?? 0, "delivered event")} again. The

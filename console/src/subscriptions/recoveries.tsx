@@ -4,7 +4,7 @@ import { useState } from "react";
 
 import { DeliveryService, type Recovery, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { countOf, STOPPING_LEAVES_GAP, STOPPING_SENDS, undoFilterOf } from "#frontend/deliveries/backlog.ts";
+import { countOf, STOPPING_LEAVES_GAP, STOPPING_SENDS } from "#frontend/deliveries/backlog.ts";
 import { api, LIVE } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { Count, labelOf, Text } from "../admin/values.tsx";
@@ -17,7 +17,7 @@ import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
 import { HoldNotice, SendNowButton } from "./hold.tsx";
 import { RecoveryPlan } from "./recover-dialog.tsx";
-import { actionOf, Range, RecoverySummary } from "./recovery.tsx";
+import { actionOf, isUndoable, Range, RecoverySummary, undoOf } from "./recovery.tsx";
 
 const TONES: Partial<Record<RecoveryState, Tone>> = {
   [RecoveryState.RUNNING]: "info",
@@ -36,14 +36,29 @@ const COLUMNS: readonly Column<Recovery>[] = [
     ),
   },
   { header: "Action", width: 116, cell: actionOf },
-  { header: "Range", width: 380, cell: (recovery) => <Range {...recovery} /> },
-  { header: "Filter", cell: ({ filter }) => <Text className="mono">{filter}</Text> },
+  {
+    header: "Covers",
+    wraps: true,
+    cell: (recovery) => (
+      <>
+        <Range {...recovery} />
+        {recovery.filter && <div className="mono">{recovery.filter}</div>}
+      </>
+    ),
+  },
   { header: "Started by", width: 120, cell: ({ startedBy }) => <Text>{startedBy}</Text> },
   {
     header: "Deliveries",
     width: 100,
     align: "right",
     cell: (recovery) => <Count value={countOf(recovery)} />,
+  },
+  {
+    header: "Undo",
+    hideHeader: true,
+    width: 96,
+    align: "right",
+    cell: (recovery) => <UndoButton recovery={recovery} />,
   },
 ];
 
@@ -64,9 +79,7 @@ export function Recoveries({ parent, subscription }: RecoveriesProps) {
   const noun = isCancellation ? "cancellation" : latest?.catchUp ? "catch-up" : "recovery";
   return (
     <>
-      {isCancellation && !running && countOf(latest) > 0n && (
-        <Cancelled recovery={latest} state={subscription?.state} />
-      )}
+      {latest && isUndoable(latest) && <Cancelled recovery={latest} state={subscription?.state} />}
       {latest && !isCancellation && (
         <HoldNotice subscription={subscription} action={<SendNowButton name={parent} />} />
       )}
@@ -126,7 +139,6 @@ export function Recoveries({ parent, subscription }: RecoveriesProps) {
   );
 }
 
-/** Only the latest cancellation has this notice, because undoing an earlier one would undo the later ones too. */
 function Cancelled({
   recovery,
   state,
@@ -134,25 +146,24 @@ function Cancelled({
   readonly recovery: Recovery;
   readonly state: SubscriptionState | undefined;
 }) {
-  const [isUndoing, setUndoing] = useState(false);
-  const { subscription, startTime } = recovery;
-  const filter = undoFilterOf(recovery);
-  const undo = (
-    <Button size="small" scope="subscriptions.write" onClick={() => setUndoing(true)}>
-      Undo…
-    </Button>
-  );
   return (
-    <Notice tone="neutral" action={undo}>
+    <Notice tone="neutral">
       Cancelled {plural(countOf(recovery), "delivery", "deliveries")}{" "}
       <Time value={recovery.endTime} relative />.{" "}
       {state === SubscriptionState.PAUSED && "The subscription is still paused. Resume it to send the rest."}
-      {isUndoing && (
-        <RecoveryPlan
-          request={{ subscription, mode: RecoveryMode.UNDO_CANCEL, failedSince: startTime, filter }}
-          onClose={() => setUndoing(false)}
-        />
-      )}
     </Notice>
+  );
+}
+
+function UndoButton({ recovery }: { readonly recovery: Recovery }) {
+  const [isOpen, setOpen] = useState(false);
+  if (!isUndoable(recovery)) return null;
+  return (
+    <>
+      <Button size="small" scope="subscriptions.write" onClick={() => setOpen(true)}>
+        Undo…
+      </Button>
+      {isOpen && <RecoveryPlan request={undoOf(recovery)} onClose={() => setOpen(false)} />}
+    </>
   );
 }

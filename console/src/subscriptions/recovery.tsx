@@ -29,6 +29,8 @@ export type RecoveryRequest = Pick<Recovery, "subscription" | "mode" | "since" |
   readonly selection?: Selection | undefined;
   readonly allowRepeats?: boolean;
   readonly includeWaiting?: boolean;
+  /** The name of the one cancellation to undo. */
+  readonly cancellation?: string;
 };
 
 const ACTIONS: Partial<Record<RecoveryMode, string>> = {
@@ -39,7 +41,7 @@ const ACTIONS: Partial<Record<RecoveryMode, string>> = {
   [RecoveryMode.CANCEL]: "Cancel",
 };
 
-/** Plans or starts a recovery. */
+/** Plans a recovery, or given its plan, starts it and keeps to that plan. */
 export function recover(
   {
     filter = "",
@@ -47,30 +49,49 @@ export function recover(
     failedSince,
     allowRepeats = false,
     includeWaiting = false,
+    cancellation = "",
     ...request
   }: RecoveryRequest,
-  dryRun: boolean,
+  plan?: RecoveryPlan,
 ): Promise<RecoveryPlan> {
   return selection
-    ? api.deliveries.recoverSelectedDeliveries({ ...request, selection, filter, dryRun })
+    ? api.deliveries.recoverSelectedDeliveries({ ...request, selection, filter, ...stepOf(plan) })
     : api.deliveries.recoverDeliveries({
         ...request,
         failedSince,
         filter,
         allowRepeats,
         includeWaiting,
-        dryRun,
+        cancellation,
+        ...stepOf(plan),
       });
 }
 
-/** Plans or starts a cancellation. Without a filter or a time, it selects every unfinished delivery. Rejects if it has started, but is incomplete. */
+function stepOf(plan: RecoveryPlan | undefined): { dryRun: boolean; planToken: string } {
+  return { dryRun: plan === undefined, planToken: plan?.planToken ?? "" };
+}
+
+/** Whether a recovery is a cancellation that has ended, and has cancelled something. */
+export function isUndoable(recovery: Recovery): boolean {
+  return recovery.mode === RecoveryMode.CANCEL && recovery.endTime !== undefined && countOf(recovery) > 0n;
+}
+
+/** The request that undoes exactly this cancellation. */
+export function undoOf({ subscription, name }: Recovery): RecoveryRequest {
+  return { subscription, mode: RecoveryMode.UNDO_CANCEL, cancellation: name };
+}
+
+/**
+ * Like {@link recover}, for a cancellation. Without a filter or a time, it selects every unfinished delivery. Rejects if it has
+ * started, but is incomplete.
+ */
 export async function cancelDeliveries(
-  request: Omit<RecoveryRequest, "mode" | "failedSince" | "selection" | "allowRepeats" | "includeWaiting">,
-  dryRun: boolean,
+  request: Pick<RecoveryRequest, "subscription" | "filter" | "since" | "until">,
+  plan?: RecoveryPlan,
 ): Promise<RecoveryPlan> {
   const all = !request.filter && !request.since && !request.until;
-  const response = await api.deliveries.cancelDeliveries({ ...request, all, dryRun });
-  if (!dryRun && response.recovery?.incomplete) throw new Error(CANCELLATION_INCOMPLETE);
+  const response = await api.deliveries.cancelDeliveries({ ...request, all, ...stepOf(plan) });
+  if (plan && response.recovery?.incomplete) throw new Error(CANCELLATION_INCOMPLETE);
   return response;
 }
 
@@ -169,7 +190,14 @@ function TimeRange({
   failedSince,
   until,
   includeWaiting,
+  cancellation,
 }: Omit<RecoveryRequest, "subscription">) {
+  if (cancellation)
+    return (
+      <>
+        The deliveries of the cancellation at <Time value={failedSince} />
+      </>
+    );
   const start = failedSince ?? since;
   const ended = mode === RecoveryMode.UNDO_CANCEL ? "Cancelled" : "Failures";
   if (start === undefined && until === undefined) return "Events of any time";

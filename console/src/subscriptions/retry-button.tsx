@@ -5,7 +5,7 @@ import { type Delivery } from "#gen/weir/v1/delivery_pb.ts";
 import { notesOn } from "#frontend/deliveries/notes.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
-import { describeHold, readAfterRetry } from "./hold.tsx";
+import { describeHoldWith, readAfterRetry } from "./hold.tsx";
 import { subscriptionOf } from "./names.ts";
 
 interface RetryButtonProps extends Pick<ComponentProps<typeof ActionButton>, "size" | "variant"> {
@@ -34,7 +34,7 @@ export function RetryButton({ delivery, ...look }: RetryButtonProps) {
 export async function retry(name: string): Promise<string> {
   const { delivery, warnings } = await api.deliveries.retryDelivery({ name });
   if (delivery?.deadlineTime) return ["Weir will look for the follow-up again.", ...warnings].join(" ");
-  const hold = describeHold(await readAfterRetry(subscriptionOf(name)));
-  const wait = hold ? `${hold} To end the wait, use Send now on the delivery's page.` : delivery?.waitingFor;
+  const remedy = "To end the wait, use Send now on the delivery's page.";
+  const wait = describeHoldWith(await readAfterRetry(subscriptionOf(name)), remedy) || delivery?.waitingFor;
   return ["The delivery is queued.", wait, ...warnings].filter(Boolean).join(" ");
 }

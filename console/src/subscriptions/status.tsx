@@ -4,7 +4,7 @@ import { ConditionSeverity, type Subscription } from "#gen/weir/v1/subscription_
 import { countDroppedByDeletion } from "#frontend/deliveries/drops.ts";
 import { formatCount } from "../lib/format.ts";
 import { Badge, Notice, type Tone } from "../ui/feedback.tsx";
-import { Time } from "../ui/time.tsx";
+import { Time, WithLocalTimes } from "../ui/time.tsx";
 
 const TONES: Readonly<Partial<Record<ConditionSeverity, Tone>>> = {
   [ConditionSeverity.OK]: "success",
@@ -36,7 +36,7 @@ export function ConditionNotice({ subscription, action, children }: ConditionNot
           Every delivery attempt has failed since <Time value={failingSince} />.{" "}
         </strong>
       )}
-      {condition.detail}{" "}
+      <WithLocalTimes>{condition.detail}</WithLocalTimes>{" "}
       {(failingSince || health.failed > 0n) && lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}
       {holdTime && (
         <>

@@ -11,6 +11,8 @@ export interface Column<Row> {
   readonly cell: (row: Row) => ReactNode;
   /** In pixels. Columns without a width share the remaining space. */
   readonly width?: number;
+  /** Wraps its text instead of cutting it off. */
+  readonly wraps?: boolean;
   /** Use "right" for numbers and actions. */
   readonly align?: "right";
   /** Shows the header only to screen readers. */
@@ -34,7 +36,7 @@ interface TableProps<Row> {
 
 const MIN_COLUMN_WIDTH = 120;
 
-/** A table whose first column wraps, and whose other cells have one line. On a phone, each row is a card that shows all its text. */
+/** A table whose first column wraps, and whose other cells have one line by default. On a phone, each row is a card that shows all its text. */
 export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: TableProps<Row>) {
   const [, navigate] = useLocation();
   const [sort, setSort] = useUrlState("sort");
@@ -89,10 +91,11 @@ export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: Tab
         <tbody ref={body}>
           {inOrder(rows, sorted?.sortBy, isDescending).map((row) => (
             <tr key={rowKey(row)} data-link={rowHref && true} onClick={(event) => open(event, row)}>
-              {columns.map(({ header, cell, align }, index) => (
+              {columns.map(({ header, cell, align, wraps }, index) => (
                 <td
                   key={header}
                   data-align={align}
+                  data-wraps={wraps}
                   data-main={index === linkColumn || undefined}
                   data-label={hasLabel(columns[index]!, index - linkColumn) ? header : undefined}
                 >

@@ -24,6 +24,17 @@ export function Time({ value, relative = false, precise = false }: TimeProps) {
   );
 }
 
+const UTC_TIME = /\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g;
+
+/** A text that the server has written, with its times in the chosen zone. */
+export function WithLocalTimes({ children }: { readonly children: string }) {
+  const chosen = useStore(zone);
+  return children.replaceAll(UTC_TIME, (text) => {
+    const ms = Date.parse(text);
+    return Number.isNaN(ms) ? text : formatTime(ms, chosen);
+  });
+}
+
 function Relative({ ms }: { readonly ms: number }) {
   const [, setTicks] = useState(0);
   useEffect(() => {

@@ -1,4 +1,3 @@
-import { forRequest } from "#core/filter/text.ts";
 import { type WeirDeliveryClient } from "#sdk/deliveries.ts";
 import {
   type Recovery,
@@ -8,7 +7,7 @@ import {
 } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "#sdk/rpc/error.ts";
-import { shellQuote } from "../shell.ts";
+import { shellWord } from "../shell.ts";
 
 // What the CLI and the console both say about a backlog, and do before they cancel one.
 
@@ -18,6 +17,8 @@ type Clients = Pick<WeirDeliveryClient, "subscriptions" | "deliveries">;
 export interface RecoveryPlan {
   readonly recovery?: Recovery | undefined;
   readonly truncated: boolean;
+  /** Holds the call that starts it to this plan. */
+  readonly planToken: string;
 }
 
 /** What to tell a user who has changed a filter, followed by {@link cancelUnmatchedCommand}. */
@@ -31,7 +32,7 @@ export const WHY_PAUSE = "The subscription goes on sending what is not cancelled
 export const CANCELLATION_INCOMPLETE =
   "The cancellation has started, but is incomplete: events that are still being processed can be delivered. Pause the deliveries, and repeat the cancellation before you resume them.";
 
-/** Why an undo can queue fewer deliveries than were cancelled. */
+/** Why the undo of a time range can queue fewer deliveries than were cancelled. */
 export const UNDO_SKIPS =
   "An undo skips events that the subscription's filter no longer matches. To get those back, widen that filter first.";
 
@@ -74,14 +75,6 @@ export function mayLeaveUnmatched(before: Pick<Subscription, "filter" | "health"
 /** The command, for a POSIX shell, that cancels a subscription's unfinished deliveries that a filter does not match. */
 export function cancelUnmatchedCommand(name: string, filter: string): string {
   return `weir deliveries cancel ${shellWord(name)} --filter ${shellWord(`NOT (${filter.trim()})`)}`;
-}
-
-/**
- * The filter with which to undo a cancellation. It is the cancellation's own, unless that contains the word
- * "now": a relative time would select other events by now, so the undo then has no filter.
- */
-export function undoFilterOf({ filter }: { readonly filter: string }): string {
-  return /\bnow\b/i.test(filter) ? "" : forRequest(filter);
 }
 
 /** How many deliveries a recovery has queued or cancelled or, for a dry run, would. */
@@ -142,8 +135,4 @@ export async function prepareCancellation(
   } catch (error) {
     if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
   }
-}
-
-function shellWord(text: string): string {
-  return /^[\w/-]+$/.test(text) ? text : shellQuote(text);
 }

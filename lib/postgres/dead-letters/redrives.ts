@@ -24,6 +24,10 @@ export interface NewRedrive {
   readonly maxPerSecond: number;
   /** The subject of the caller's token. */
   readonly startedBy: string;
+  /** Only dead letters recorded before this time are replayed. Default: now. */
+  readonly snapshotTime?: bigint;
+  /** How many dead letters it covers, if they were all counted. */
+  readonly planned?: number | undefined;
 }
 
 /** A bulk replay of dead letters. Times are in microseconds since 1970. */
@@ -32,7 +36,6 @@ export interface Redrive extends NewRedrive, Lease {
   readonly startedAt: bigint;
   readonly updatedAt: bigint;
   readonly endedAt: bigint | undefined;
-  /** Only dead letters recorded before this time are replayed. */
   readonly snapshotTime: bigint;
   /** The last dead letter of the last finished chunk. */
   readonly cursor: DeadLetterCursor | undefined;
@@ -50,7 +53,7 @@ export interface Redrive extends NewRedrive, Lease {
 const leases = createLeases(redrives);
 
 /**
- * Starts a redrive of the dead letters recorded so far. If the group already has one that has not ended, `begun` is
+ * Starts a redrive. If the group already has one that has not ended, `begun` is
  * undefined and `open` is that redrive's id.
  */
 export async function startRedrive(
@@ -60,7 +63,7 @@ export async function startRedrive(
   try {
     const [row] = await orm(db.pool)
       .insert(redrives)
-      .values({ ...request, state: "RUNNING", dryRun: false, snapshotTime: sql`clock_timestamp()` })
+      .values({ snapshotTime: sql`clock_timestamp()`, ...request, state: "RUNNING", dryRun: false })
       .returning();
     await announceJob(db.pool);
     return { begun: toRedrive(row!) };
@@ -272,6 +275,7 @@ function toRedrive(row: typeof redrives.$inferSelect): Redrive {
     updatedAt: row.updatedAt,
     endedAt: row.endedAt ?? undefined,
     snapshotTime: row.snapshotTime,
+    planned: row.planned ?? undefined,
     cursor: hasCursor ? { time, topic, partition, offset } : undefined,
     counts: row.counts,
     error: row.error ?? undefined,

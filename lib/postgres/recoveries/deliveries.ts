@@ -3,15 +3,18 @@ import { type QueueTimes } from "#core/deliveries/eligibility.ts";
 import { selectableStates } from "#core/deliveries/selection.ts";
 import { type EventRef, withinStep } from "#core/store/steps.ts";
 
+import { and, type SQL, sql } from "../db/drizzle.ts";
 import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
 import { INFINITE_MICROS, microsSql } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { isSelected, readStatesWhere } from "../deliveries/summary/selection.ts";
 import { leasesOf } from "../schema/delivery-lookups.ts";
 import { IS } from "../schema/delivery-states.ts";
-import { contains } from "../subscriptions/cancellations.ts";
+import { deliveries } from "../schema/tables/deliveries.ts";
+import { contains, cutoffTimeOf } from "../subscriptions/cancellations.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
+import { CANCELLED_AT, wasCancelledBy } from "./cancellation-steps.ts";
 import { SMALL_STEP_ROWS, STEP_ROWS } from "./events.ts";
 import { type PlanCursor } from "./listing.ts";
 import { type RecoveryRange } from "./store.ts";
@@ -38,6 +41,29 @@ export function statesOf({ mode, selection }: RecoveryRange): readonly DeliveryS
   return selection
     ? selectableStates(selection).filter((state) => SELECTED_STATES[mode]?.includes(state))
     : STATES[mode];
+}
+
+/** SQL: what the row `delivery` must meet besides its state, range and filter. Undefined if that is nothing. */
+export function conditionOf(range: RecoveryRange): SQL | undefined {
+  const { mode, selection, undoes, snapshotAt } = range;
+  return and(
+    selection ? isSelected(selection) : undefined,
+    undoes ? wasCancelledBy(undoes) : undefined,
+    snapshotAt && mode !== "CANCEL" ? wasRecoverableAt(range, snapshotAt) : undefined,
+  );
+}
+
+const FIRST_ATTEMPT_END = `(
+  select time + duration_ms * interval '1 ms' from delivery.attempt where attempt.delivery = delivery.id order by time limit 1)`;
+
+/** SQL: the row `delivery`, which is in a state that the recovery changes, was in one at that time too. */
+function wasRecoverableAt(range: RecoveryRange, micros: bigint): SQL {
+  const time = sql.param(micros, deliveries.finishedAt);
+  if (range.mode === "UNDO_CANCEL") return sql`${sql.raw(CANCELLED_AT)} <= ${time}`;
+  const hadFinished = sql`delivery.finished_at <= ${time}`;
+  if (!statesOf(range)!.includes("RETRYING")) return sql`(${hadFinished}) is true`;
+  const wasRetrying = sql`greatest(delivery.queued_at, ${sql.raw(FIRST_ATTEMPT_END)}) <= ${time}`;
+  return sql`case when ${hadFinished} then true when delivery.state = 'DELIVERED' then false else ${wasRetrying} end`;
 }
 
 /** A delivery, with the key of its event. */
@@ -82,12 +108,10 @@ from (
 order by created_at, id`;
 
 /** Whether a recovery must read a delivery's event to know if it applies. */
-export function needsEvent(
-  { mode, filter, startedAt = INFINITE_MICROS }: RecoveryRange,
-  queuedAt = 0n,
-): boolean {
-  // A delivery is often cancelled because the subscription's filter no longer matches, so an undo always checks that.
-  return filter !== "" || mode === "UNDO_CANCEL" || (mode === "CANCEL" && queuedAt > startedAt);
+export function needsEvent(range: RecoveryRange, queuedAt = 0n): boolean {
+  const { mode, filter } = range;
+  // The event of a cancelled delivery may have expired, or may no longer match the subscription's filter.
+  return filter !== "" || mode === "UNDO_CANCEL" || (mode === "CANCEL" && queuedAt > cutoffTimeOf(range));
 }
 
 /**
@@ -112,13 +136,14 @@ export async function listDeliveries(
     text: PAGE,
     values: [key, statesOf(range), after, id, latest, limit],
   });
-  // The range and the selection are applied to the page, which could otherwise read any number of rows outside them.
+  // The range and the condition are applied to the page, which could otherwise read any number of rows outside them.
+  const condition = conditionOf(range);
   const selected =
-    selection &&
+    condition &&
     (await readStatesWhere(
       tx,
       rows.map((row) => BigInt(row.id)),
-      isSelected(selection),
+      condition,
     ));
   const inRange = rows.filter((row) => {
     if (selected?.has(BigInt(row.id)) === false) return false;

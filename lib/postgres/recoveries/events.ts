@@ -4,7 +4,8 @@ import { type EventRef } from "#core/store/steps.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 import { isVisible, type FullVisibility } from "#core/tenants/visibility.ts";
 
-import { encodeArray } from "../db/encoding/binary-format.ts";
+import { encodeArray, encodeTimestamptz } from "../db/encoding/binary-format.ts";
+import { INFINITE_MICROS } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { isDeliveryOf } from "../schema/delivery-lookups.ts";
 import { eventHash } from "../schema/keys.ts";
@@ -30,13 +31,13 @@ export interface Recoverable {
 const DELIVERIES = `
 select nth::int, id, state from unnest($2::timestamptz[], $3::uuid[]) with ordinality as wanted (time, hash, nth)
 left join lateral (
-  select id, state from delivery.delivery where ${isDeliveryOf("wanted.time", "hash", "$1")} limit 1
+  select id, state, finished_at from delivery.delivery where ${isDeliveryOf("wanted.time", "hash", "$1")} limit 1
 ) as found on true
-where id is null or $4 and state in ('DELIVERED', 'FAILED') order by nth`;
+where id is null or $4 and state in ('DELIVERED', 'FAILED') and finished_at <= $5::timestamptz order by nth`;
 
 /**
  * Loads those events that are stored, not erased, visible, and have no delivery for the subscription, in the order given. In the mode
- * ALL, it also loads those whose delivery was delivered or has failed.
+ * ALL, it also loads those whose delivery was delivered or has failed, unless that happened after the plan.
  */
 export async function loadRecoverable<T extends EventRef>(
   tx: Tx,
@@ -44,8 +45,9 @@ export async function loadRecoverable<T extends EventRef>(
   {
     subscription,
     mode,
+    snapshotAt,
     visibility,
-  }: Pick<RecoveryRow, "subscription" | "mode"> & { readonly visibility: FullVisibility },
+  }: Pick<RecoveryRow, "subscription" | "mode" | "snapshotAt"> & { readonly visibility: FullVisibility },
   refs: readonly T[],
 ): Promise<readonly (T & Recoverable)[]> {
   const times = refs.map(({ occurredAt }) => occurredAt);
@@ -56,6 +58,7 @@ export async function loadRecoverable<T extends EventRef>(
       encodeArray("timestamptz", times),
       refs.map(({ source, eventId: id }) => eventHash({ source, id })),
       mode === "ALL",
+      encodeTimestamptz(snapshotAt ?? INFINITE_MICROS),
     ],
   });
   const found = rows.map(({ nth, id, state }) => ({

@@ -14,18 +14,19 @@ const MAX_BUSY_MS = 3;
 
 /**
  * Keeps the items whose events match a recovery's filter and its subscription's. A cancellation ignores the subscription's,
- * so that it finds what no longer matches.
+ * so that it finds what no longer matches, and so does the undo of one cancellation.
  */
 export async function keepMatching<T extends { readonly stored: StoredEvent }>(
   items: readonly T[],
   subscription: SubscriptionRow,
-  { mode, filter, startedAt }: RecoveryRange,
+  { mode, filter, undoes, snapshotAt, startedAt }: RecoveryRange,
 ): Promise<readonly T[]> {
   const evaluators = [
     toEvaluator(filter),
-    createEvaluator(mode === "CANCEL" ? undefined : selectionOf(subscription)),
+    createEvaluator(mode === "CANCEL" || undoes ? undefined : selectionOf(subscription)),
   ];
-  const now = startedAt === undefined ? Date.now() : Number(startedAt / 1_000n);
+  const time = snapshotAt ?? startedAt;
+  const now = time === undefined ? Date.now() : Number(time / 1_000n);
   const kept: T[] = [];
   let busySince = performance.now();
   for (const item of items) {

@@ -131,11 +131,12 @@ async function planEvents(
 ): Promise<PlanPage> {
   const visibility = await readVisibility(orm(tx), subscription.tenant ?? undefined);
   const { keys, next } = searched ?? (await listAllEvents(tx, store, range, cursor));
+  const { mode, snapshotAt = null } = range;
   const found = await loadRecoverable(
     tx,
     store,
-    { subscription: subscription.key, mode: range.mode, visibility },
-    keys,
+    { subscription: subscription.key, mode, snapshotAt, visibility },
+    keys.filter(({ storedAt }) => snapshotAt === null || storedAt <= snapshotAt),
   );
   const mayRepeat = await readPurges(orm(tx), subscription);
   const items = (await keepMatching(found, subscription, range)).map(({ stored, ...event }) => ({

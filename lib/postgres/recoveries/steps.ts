@@ -9,18 +9,19 @@ import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { createDeliveries } from "../deliveries/create.ts";
-import { readCutoff } from "../subscriptions/cancellations.ts";
+import { readCutoff, requeueCutoffOf } from "../subscriptions/cancellations.ts";
 import { type LockedQueue, lockQueue, retryListedNow, type SubscriptionRow } from "../subscriptions/queue.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { cancelUnlessRetried } from "../deliveries/repair.ts";
-import { isSelected, readStatesWhere } from "../deliveries/summary/selection.ts";
+import { readStatesWhere } from "../deliveries/summary/selection.ts";
 import { reinstate, requeue, stopCancelling } from "../deliveries/transitions.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { readVisibility } from "../event-types/public-types.ts";
 import { subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries, recoveryItems } from "../schema/tables/recoveries.ts";
 import { isOverBudget, spendBudgets } from "../tenants/budget.ts";
-import { statesOf } from "./deliveries.ts";
+import { recordStep } from "./cancellation-steps.ts";
+import { conditionOf, statesOf } from "./deliveries.ts";
 import { loadRecoverable, SMALL_STEP_ROWS, STEP_ROWS } from "./events.ts";
 import { type Listed } from "./listing.ts";
 import { addToCounts, type PlanItem, planPage, searchPage } from "./plan.ts";
@@ -30,7 +31,7 @@ import { IS_RUNNING, type RecoveryRow } from "./store.ts";
 // deliveries must be queued in log order, and only a complete plan can be sorted.
 //
 // A cancellation needs no order, so it cancels each page as it finds it. It also covers events that were in the log but not
-// yet stored when it started, and their deliveries can appear behind its cursor (invariant 8). So it goes through the queue
+// yet stored at its cutoff, and their deliveries can appear behind its cursor (invariant 8). So it goes through the queue
 // again and again, until a pass has begun after all those events were stored.
 //
 // Each step is one transaction that locks the recovery's row and commits its work together with its progress. So any worker
@@ -217,10 +218,12 @@ async function cancel(tx: Tx, recovery: RecoveryRow, items: readonly PlanItem[])
   const locked = await lockQueue(tx, recovery.subscription);
   if (locked?.subscription.deletedAt !== null) return CANCELLED;
   const ids = items.map(({ sequence }) => sequence);
-  const count = await cancelUnlessRetried(locked, ids, recovery.startedAt);
+  const count = await recordStep(locked, recovery.id, () =>
+    cancelUnlessRetried(locked, ids, requeueCutoffOf(recovery)),
+  );
   return {
     progress: { cancelled: recovery.cancelled + BigInt(count) },
-    bytes: count * CANCELLED_BYTES,
+    bytes: WRITTEN_BYTES.row + count * CANCELLED_BYTES,
     hasDue: true,
   };
 }
@@ -251,13 +254,13 @@ async function retry(
   recovery: RecoveryRow,
   items: readonly PlanItem[],
 ): Promise<Progress> {
-  const { mode, selection, retried, replayed } = recovery;
+  const { mode, retried, replayed } = recovery;
   const ids = items.map(({ sequence }) => sequence);
   // Some may have been retried by hand, and delivered, since they were planned.
   const states = await readStatesWhere(
     locked.tx,
     ids,
-    and(sql.raw(`not is_erased and not ${IS_PRIVATE}`), selection ? isSelected(selection) : undefined),
+    and(sql.raw(`not is_erased and not ${IS_PRIVATE}`), conditionOf(recovery)),
   );
   const wanted = statesOf(recovery)!;
   const unchanged = ids.filter((id) => wanted.some((state) => state === states.get(id)));

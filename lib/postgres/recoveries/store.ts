@@ -13,7 +13,11 @@ export type RecoveryRow = typeof recoveries.$inferSelect;
 
 /** What to recover or cancel. The range is of event times or times of failure, and a null `until` means no limit. */
 export type RecoveryRange = Pick<RecoveryRow, "mode" | "since" | "until" | "byFailureTime" | "filter"> &
-  Partial<Pick<RecoveryRow, "startedAt" | "logEnds" | "passStartedAt" | "isCatchUp" | "selection">>;
+  Partial<Pick<RecoveryRow, "startedAt" | "passStartedAt" | "isCatchUp" | "selection" | "undoes">> &
+  Partial<Snapshot>;
+
+/** The moment of a plan. A recovery that keeps to it leaves out what has happened since. Without a plan, `snapshotAt` is null. */
+export type Snapshot = Pick<RecoveryRow, "snapshotAt" | "logEnds" | "followsRecovery">;
 
 /** See RecoveryCounts in proto/weir/v1/delivery.proto. */
 export type RecoveryCounts = Pick<
@@ -55,6 +59,15 @@ export async function startRecovery(
     .returning();
   await announceJob(tx);
   return { recovery: { ...row!, subscriptionId }, isNew: true };
+}
+
+/** Whether a subscription has a recovery that has not ended. */
+export async function hasRunningRecovery(db: Database, subscription: number): Promise<boolean> {
+  const rows = await orm(db.pool)
+    .select({ id: recoveries.id })
+    .from(recoveries)
+    .where(and(eq(recoveries.subscription, subscription), IS_RUNNING));
+  return rows.length > 0;
 }
 
 /** The count cannot grow until `tx` ends. */

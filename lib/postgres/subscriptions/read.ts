@@ -25,6 +25,7 @@ import {
   type SubscriptionRef,
   type SubscriptionSet,
 } from "./restriction.ts";
+import { selectWithdrawn, type Withdrawn } from "./withdrawn.ts";
 
 /** A subscription with what is known of its health. */
 export interface SubscriptionView extends UnfinishedCounts {
@@ -44,6 +45,8 @@ export interface SubscriptionView extends UnfinishedCounts {
   readonly failed: number;
   /** When the latest of them failed. */
   readonly lastFailure: bigint | null;
+  /** Only for a tenant. The operator sees these deliveries. */
+  readonly withdrawn: Withdrawn | null;
   readonly catchUp: CatchUp | null;
   readonly consumers: readonly LiveConsumer[];
   /** When a consumer that has vanished was last seen. */
@@ -116,6 +119,7 @@ export function withoutDeliveries(
     oldestPending: null,
     failed: 0,
     lastFailure: null,
+    withdrawn: null,
   };
   const condition =
     subscription.state !== "ACTIVE" ? subscription.state : catchUp ? "CATCHING_UP" : "HEALTHY";
@@ -338,6 +342,7 @@ async function selectViews(
       >`case when judged.lateness is not null then ${sql.raw(FINISHED_PER_SECOND)} end`,
       oldestPending: sql.raw(BACKLOG_SINCE).mapWith(deliveries.createdAt),
       failed,
+      withdrawn: sql<Withdrawn | null>`${sql.raw(restriction.tenant === undefined ? "null" : selectWithdrawn(lateLimit))}`,
       lastFailure: lastFailure(restriction).mapWith(deliveries.createdAt),
     })
     .from(subscriptions)

@@ -17,6 +17,7 @@ import { DiscardButton } from "../endpoints/discard.tsx";
 import { endpointLabel } from "../endpoints/labels.tsx";
 import { ResendButton } from "../endpoints/resend.tsx";
 import { ResendProgress } from "../endpoints/resend-progress.tsx";
+import { hasWithdrawn, WithdrawnNotices } from "../endpoints/withdrawn.tsx";
 import { useEndpoints } from "../queries.ts";
 import { TypeAndDays, useDeliveryFilter } from "./filters.tsx";
 
@@ -63,6 +64,7 @@ export default function DeliveriesPage() {
   const endpoints = useEndpoints().data ?? [];
   const options = endpoints.map((each) => ({ value: each.name, label: endpointLabel(each) }));
   const current = endpoints.length === 1 ? endpoints[0] : endpoints.find(({ name }) => name === chosen);
+  const listed = endpoints.filter(({ name }) => chosen === "" || name === chosen);
   const actions = (
     <>
       <IfWritable>
@@ -90,14 +92,22 @@ export default function DeliveriesPage() {
       description="Every event that we sent to an endpoint, and its response."
       actions={actions}
     >
+      <WithdrawnNotices endpoints={listed} />
       {current && <ResendProgress endpoint={current} />}
-      <DeliveryList endpoint={chosen} />
+      <DeliveryList endpoint={chosen} hidesSome={listed.some(hasWithdrawn)} />
     </Page>
   );
 }
 
-/** A searchable list of deliveries. `endpoint` is its name, or "" for all. */
-export function DeliveryList({ endpoint }: { readonly endpoint: string }) {
+interface DeliveryListProps {
+  /** The endpoint's name, or "" for all. */
+  readonly endpoint: string;
+  /** There are deliveries that the tenant may no longer see. */
+  readonly hidesSome: boolean;
+}
+
+/** A searchable list of deliveries. */
+export function DeliveryList({ endpoint, hidesSome }: DeliveryListProps) {
   const account = use(AccountContext);
   const { filter, problem } = useDeliveryFilter();
   return (
@@ -111,6 +121,7 @@ export function DeliveryList({ endpoint }: { readonly endpoint: string }) {
           filter={filter}
           parent={endpoint || `${account.name}/subscriptions/-`}
           columns={COLUMNS.filter((column) => endpoint === "" || column !== ENDPOINT)}
+          emptyTitle={hidesSome ? "No deliveries to show" : undefined}
           hrefOf={(name) => href("/delivery", { name })}
         >
           An endpoint gets the events that happen after it was added.

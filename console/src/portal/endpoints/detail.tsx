@@ -19,7 +19,7 @@ import { CopyButton } from "../../ui/button.tsx";
 import { Details } from "../../ui/details.tsx";
 import { Badge, Notice } from "../../ui/feedback.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
-import { Time } from "../../ui/time.tsx";
+import { Time, WithLocalTimes } from "../../ui/time.tsx";
 import { IfWritable } from "../account.tsx";
 import { DeliveryList } from "../deliveries/list.tsx";
 import { useCatalogue } from "../queries.ts";
@@ -30,6 +30,7 @@ import { addressOf, EndpointBadge, endpointLabel, useMatchesNoType } from "./lab
 import { ResendButton, SendFailedButton } from "./resend.tsx";
 import { ResendProgress } from "./resend-progress.tsx";
 import { includesType, labelOf, selectionOf } from "./selection.ts";
+import { hasWithdrawn, WithdrawnNotices } from "./withdrawn.tsx";
 
 /** One endpoint: its health, settings and deliveries. */
 export default function EndpointPage() {
@@ -48,6 +49,7 @@ export default function EndpointPage() {
           endpoint && (
             <>
               <Problem endpoint={endpoint} />
+              <WithdrawnNotices endpoints={[endpoint]} />
               <MissingTypes endpoint={endpoint} />
               <Summary endpoint={endpoint} />
               <Verification endpoint={endpoint} />
@@ -65,7 +67,7 @@ export default function EndpointPage() {
                 </IfWritable>
               </div>
               <ResendProgress endpoint={endpoint} />
-              <DeliveryList endpoint={name} />
+              <DeliveryList endpoint={name} hidesSome={hasWithdrawn(endpoint)} />
             </>
           )
         }
@@ -149,22 +151,19 @@ function Problem({ endpoint }: { readonly endpoint: Subscription }) {
       </Notice>
     );
   }
+  const kept = `We keep its ${hasWithdrawn(endpoint) ? "other " : ""}events, and send them when you resume it.`;
   if (state === SubscriptionState.DISABLED) {
     return (
       <Notice tone="danger">
         <strong>
           We stopped sending to this endpoint <Time value={disableTime} relative />.
         </strong>{" "}
-        {disabledReason} We keep its events, and send them when you resume it.
+        <WithLocalTimes>{disabledReason}</WithLocalTimes> {kept}
       </Notice>
     );
   }
   if (state === SubscriptionState.PAUSED)
-    return (
-      <Notice tone="warning">
-        This endpoint is paused. We keep its events, and send them when you resume it.
-      </Notice>
-    );
+    return <Notice tone="warning">This endpoint is paused. {kept}</Notice>;
   const { isPush } = destinationOf(endpoint);
   const actions = (
     <IfWritable>

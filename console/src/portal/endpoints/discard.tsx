@@ -61,11 +61,11 @@ function DiscardDialog({
     <ConfirmDialog
       title={TITLE}
       description="We stop trying to send them. To send them after all, use Send missed."
-      plan={() => cancelDeliveries(request, true)}
+      plan={() => cancelDeliveries(request)}
       blocked={(plan) => (isEmpty(plan) ? NONE : undefined)}
       phrase="discard"
       action="Discard"
-      run={() => cancelDeliveries(request, false)}
+      run={(plan) => cancelDeliveries(request, plan)}
       onClose={onClose}
     >
       {(plan) => (

@@ -14,6 +14,7 @@ import { AccountContext, IfWritable } from "../account.tsx";
 import { useEndpoints } from "../queries.ts";
 import { addressOf, EndpointBadge, endpointHref, endpointLabel } from "./labels.tsx";
 import { labelOf, selectionOf } from "./selection.ts";
+import { WithdrawnNotices } from "./withdrawn.tsx";
 
 const COLUMNS: readonly Column<Subscription>[] = [
   {
@@ -63,6 +64,7 @@ export default function EndpointsPage() {
       description="The URLs and queues to which we send your events."
       actions={query.data?.length ? add : undefined}
     >
+      <WithdrawnNotices endpoints={query.data ?? []} />
       <Panel flush query={query}>
         {(endpoints) => (
           <Table

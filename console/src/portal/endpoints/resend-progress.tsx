@@ -7,12 +7,14 @@ import { ActionButton } from "../../admin/action-button.tsx";
 import { api } from "../../admin/clients.ts";
 import { queryClient } from "../../api/client.ts";
 import { formatCount, plural, toMs } from "../../lib/format.ts";
+import { isUndoable } from "../../subscriptions/recovery.tsx";
 import { formatBacklog } from "../../subscriptions/status.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { Time } from "../../ui/time.tsx";
 import { IfWritable } from "../account.tsx";
 import { useLatestRecovery } from "../queries.ts";
 import { EndpointHold } from "./backlog.tsx";
+import { UndoButton } from "./resend.tsx";
 
 const SHOWN_AFTER_END_MS = 15 * 60_000;
 
@@ -73,8 +75,13 @@ function Ended({ recovery, endpoint }: { readonly recovery: Recovery; readonly e
     ? ["Discarded", "Stopped after discarding", plural(count, "delivery", "deliveries")]
     : ["Queued", "Stopped after queuing", plural(count, "missed event")];
   const next = endpoint.state === SubscriptionState.ACTIVE ? "" : " Resume the endpoint to send them.";
+  const undo = isUndoable(recovery) && (
+    <IfWritable>
+      <UndoButton endpoint={endpoint} discard={recovery} />
+    </IfWritable>
+  );
   return (
-    <Notice tone="neutral">
+    <Notice tone="neutral" action={undo}>
       <strong>
         {recovery.state === RecoveryState.CANCELLED ? stopped : done} {counted}{" "}
         <Time value={recovery.endTime} relative />.
@@ -82,7 +89,6 @@ function Ended({ recovery, endpoint }: { readonly recovery: Recovery; readonly e
       {endpoint.health?.backlog
         ? `Deliveries still waiting: ${formatBacklog(endpoint)}.${next}`
         : "No delivery is waiting."}
-      {isDiscard && count > 0n && " To undo this, choose Send missed, then Discarded deliveries."}
     </Notice>
   );
 }

@@ -1,17 +1,21 @@
 import { History } from "lucide-react";
 import { useState } from "react";
 
+import { type Recovery } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import { countOf } from "#frontend/deliveries/backlog.ts";
 import { api } from "../../admin/clients.ts";
 import { Choices, OptionsDialog } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";
+import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
+import { describeHold } from "../../subscriptions/hold.tsx";
 import {
   AllowRepeats,
   needsRepeats,
   PlanWarnings,
   recover,
   startingAt,
+  undoOf,
 } from "../../subscriptions/recovery.tsx";
 import { Button } from "../../ui/button.tsx";
 import { Notice } from "../../ui/feedback.tsx";
@@ -100,6 +104,34 @@ export function SendFailedButton({ endpoint }: { readonly endpoint: Subscription
   );
 }
 
+/** Sends an endpoint the deliveries that one cancellation has discarded, after showing how many there are. */
+export function UndoButton({
+  endpoint,
+  discard,
+}: {
+  readonly endpoint: Subscription;
+  readonly discard: Recovery;
+}) {
+  const [isOpen, setOpen] = useState(false);
+  const scope = { ...useScope(), since: discard.startTime };
+  return (
+    <>
+      <Button size="small" onClick={() => setOpen(true)}>
+        Undo…
+      </Button>
+      {isOpen && (
+        <PlanDialog
+          endpoint={endpoint}
+          mode="UNDO_CANCEL"
+          scope={scope}
+          discard={discard}
+          onClose={() => setOpen(false)}
+        />
+      )}
+    </>
+  );
+}
+
 interface DialogProps {
   readonly endpoint: Subscription;
   readonly onClose: () => void;
@@ -150,32 +182,39 @@ function ResendDialog({ endpoint, onClose }: DialogProps) {
 interface PlanDialogProps extends DialogProps {
   readonly mode: Mode;
   readonly scope: Scope;
+  /** The one cancellation to undo, instead of all in the scope. */
+  readonly discard?: Recovery;
   readonly onBack?: () => void;
 }
 
-function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, onClose }: PlanDialogProps) {
+function PlanDialog({ endpoint, mode, scope, discard, onBack, onClose }: PlanDialogProps) {
+  const { name, state, health } = endpoint;
+  const { missingCredentials, isPush } = destinationOf(endpoint);
   const { since, until, filter } = scope;
   const isNarrowed = filter !== "" || until !== undefined;
   const includeWaiting = mode === "FAILED" && isNarrowed && until === undefined;
-  const request = { subscription: name, ...startingAt(mode, since), until, filter, includeWaiting };
-  const plan = useReadOnce(() => recover(request, true));
+  const request = discard
+    ? undoOf(discard)
+    : { subscription: name, ...startingAt(mode, since), until, filter, includeWaiting };
+  const plan = useReadOnce(() => recover(request));
   const [allowRepeats, setAllowRepeats] = useState(false);
   const count = countOf(plan.data?.recovery);
   const hasWork = count > 0n || plan.data?.truncated === true;
   const isActive = state === SubscriptionState.ACTIVE;
-  const sendsWaiting = isActive && mode === "FAILED" && !isNarrowed;
+  const sendsWaiting = isActive && missingCredentials === "" && mode === "FAILED" && !isNarrowed;
   const waiting = sendsWaiting ? (health?.backlog ?? 0n) : 0n;
   async function send(): Promise<void> {
     // Resuming an active endpoint makes its retries due, and ends the pause that repeated failures cause.
     if (sendsWaiting) await api.subscriptions.resumeSubscription({ name });
-    if (hasWork) await recover({ ...request, allowRepeats }, false);
-    else toast("Sending the waiting deliveries now.");
+    if (hasWork) await recover({ ...request, allowRepeats }, plan.data);
+    else toast(isPush ? "Sending the waiting deliveries now." : "The waiting deliveries can be pulled now.");
   }
   const { sends, none } = WORDS[mode];
   const verb = mode === "FAILED" ? "resend" : "send";
   function findProblem(): string | undefined {
     if (plan.data === undefined) return "The events have not been counted yet.";
-    if (!hasWork && waiting === 0n) return "There is nothing to send.";
+    if (!hasWork && waiting === 0n)
+      return missingCredentials === "" ? "There is nothing to send." : describeHold(endpoint);
     return needsRepeats(plan.data) && !allowRepeats
       ? "Accept the repeats, or choose a later start."
       : undefined;
@@ -192,10 +231,11 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
       onBack={onBack}
       onClose={onClose}
     >
-      <ScopeSummary scope={scope} sinceLabel={WORDS[mode].since} />
+      <ScopeSummary scope={scope} sinceLabel={discard ? "Discarded at" : WORDS[mode].since} />
+      {missingCredentials !== "" && <Notice tone="warning">{describeHold(endpoint)}</Notice>}
       <div className="stack" role="status">
         <Loaded query={plan}>
-          {({ recovery, truncated }) => (
+          {({ recovery, truncated, planToken }) => (
             <>
               <Notice tone="neutral">
                 {hasWork
@@ -219,7 +259,7 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
                 </Notice>
               )}
               <AllowRepeats
-                plan={{ recovery, truncated }}
+                plan={{ recovery, truncated, planToken }}
                 checked={allowRepeats}
                 onChange={setAllowRepeats}
               />

@@ -333,7 +333,8 @@ CREATE TABLE admin.redrive (
     owner text COLLATE pg_catalog."C",
     error text COLLATE pg_catalog."C",
     counts jsonb DEFAULT '{}'::jsonb NOT NULL,
-    failures integer DEFAULT 0 NOT NULL
+    failures integer DEFAULT 0 NOT NULL,
+    planned integer
 );
 COMMENT ON TABLE admin.redrive IS 'Bulk replays of dead letters, and their progress.';
 COMMENT ON COLUMN admin.redrive.lease_until IS 'No worker takes over before this time. Without an owner, it is the end of the delay after a failure.';
@@ -347,6 +348,7 @@ COMMENT ON COLUMN admin.redrive.owner IS 'The worker that holds the lease.';
 COMMENT ON COLUMN admin.redrive.error IS 'A message that says why the redrive has failed or is waiting.';
 COMMENT ON COLUMN admin.redrive.counts IS 'The number of dead letters with each outcome.';
 COMMENT ON COLUMN admin.redrive.failures IS 'The number of consecutive failed chunks.';
+COMMENT ON COLUMN admin.redrive.planned IS 'How many dead letters it covered when it started. Null if they were not all counted.';
 
 CREATE TABLE admin.relayed_outbox (
     relayed_at timestamp with time zone DEFAULT now() NOT NULL,

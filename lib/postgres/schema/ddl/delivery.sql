@@ -142,6 +142,14 @@ begin
 end $$;
 COMMENT ON FUNCTION delivery.record_unsuccessful() IS 'Remembers how the removed deliveries ended that did not succeed, whichever statement removes them.';
 
+CREATE FUNCTION delivery.reject_unknown_plan() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  raise object_not_in_prerequisite_state using
+    message = 'A worker that is too old for this recovery tried to run it. An upgraded worker will.';
+end $$;
+
 CREATE FUNCTION delivery.require_version() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
@@ -191,6 +199,14 @@ CREATE TABLE delivery.attempt_count (
 )
 WITH (fillfactor='80');
 COMMENT ON TABLE delivery.attempt_count IS 'A histogram of attempts by duration, for each subscription and five minutes.';
+
+CREATE TABLE delivery.cancellation_step (
+    recovery bigint NOT NULL,
+    started_at timestamp with time zone NOT NULL,
+    ended_at timestamp with time zone NOT NULL,
+    cancelled integer NOT NULL
+);
+COMMENT ON TABLE delivery.cancellation_step IS 'The periods in which a cancellation held its queue''s lock and cancelled deliveries. Nothing else can have cancelled a delivery of that queue in them.';
 
 CREATE TABLE delivery.consumer (
     subscription integer NOT NULL,
@@ -428,6 +444,9 @@ CREATE TABLE delivery.recovery (
     unstored bigint DEFAULT 0 NOT NULL,
     is_catch_up boolean DEFAULT false NOT NULL,
     selection jsonb,
+    snapshot_at timestamp with time zone,
+    follows_recovery boolean DEFAULT false NOT NULL,
+    undoes bigint,
     CONSTRAINT recovery_mode_check CHECK ((mode = ANY (ARRAY['FAILED'::text, 'MISSING'::text, 'ALL'::text, 'CANCEL'::text, 'UNDO_CANCEL'::text]))),
     CONSTRAINT recovery_state_check CHECK ((state = ANY (ARRAY['RUNNING'::text, 'COMPLETED'::text, 'CANCELLED'::text])))
 )
@@ -435,11 +454,14 @@ WITH (fillfactor='50');
 COMMENT ON COLUMN delivery.recovery.cursor IS 'How far planning has read.';
 COMMENT ON COLUMN delivery.recovery.planned IS 'All its items are written, so queueing can begin.';
 COMMENT ON COLUMN delivery.recovery.by_failure_time IS 'since and until are times of failure, not event times.';
-COMMENT ON COLUMN delivery.recovery.log_ends IS 'The end offsets of the event log when a cancellation started.';
+COMMENT ON COLUMN delivery.recovery.log_ends IS 'The end offsets of the event log when a cancellation was planned, or else when it started.';
 COMMENT ON COLUMN delivery.recovery.pass_started_at IS 'When a cancellation last began to read the queue from its front.';
 COMMENT ON COLUMN delivery.recovery.unstored IS 'How many records below log_ends were not stored at that time.';
 COMMENT ON COLUMN delivery.recovery.is_catch_up IS 'It was created with its subscription, and queues the events from the start time on.';
 COMMENT ON COLUMN delivery.recovery.selection IS 'Narrows it by error, consumer, version or time of finishing.';
+COMMENT ON COLUMN delivery.recovery.snapshot_at IS 'When the plan was made to which it keeps. Null if it was started without one.';
+COMMENT ON COLUMN delivery.recovery.follows_recovery IS 'Another recovery was running during this cancellation''s plan, so it also covers what was queued again between the plan and its start.';
+COMMENT ON COLUMN delivery.recovery.undoes IS 'The id of the one cancellation that it undoes.';
 
 ALTER TABLE delivery.recovery ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME delivery.recovery_id_seq
@@ -523,6 +545,9 @@ ALTER TABLE ONLY delivery.attempt_count
 ALTER TABLE ONLY delivery.attempt
     ADD CONSTRAINT attempt_pkey PRIMARY KEY (delivery, "time");
 
+ALTER TABLE ONLY delivery.cancellation_step
+    ADD CONSTRAINT cancellation_step_pkey PRIMARY KEY (recovery, started_at);
+
 ALTER TABLE ONLY delivery.consumer
     ADD CONSTRAINT consumer_pkey PRIMARY KEY (subscription, name);
 
@@ -581,6 +606,7 @@ COMMENT ON INDEX delivery.attempt_count_pkey IS 'Finds the count to increment, a
 CREATE INDEX attempt_count_time_idx ON delivery.attempt_count USING btree ("time");
 COMMENT ON INDEX delivery.attempt_count_time_idx IS 'Finds old counts to delete them.';
 COMMENT ON INDEX delivery.attempt_pkey IS 'Lists the attempts of a delivery, and finds its latest attempt.';
+COMMENT ON INDEX delivery.cancellation_step_pkey IS 'Finds the step in which a delivery was cancelled, for an undo.';
 COMMENT ON INDEX delivery.consumer_pkey IS 'Finds a consumer''s row to record its pulls, and lists the consumers of a subscription.';
 
 CREATE INDEX delivery_age_idx ON delivery.delivery USING btree (subscription, age_from) WHERE ((finished_at IS NULL) AND (age_from IS NOT NULL));
@@ -670,6 +696,8 @@ CREATE TRIGGER record_purged AFTER DELETE ON delivery.delivery REFERENCING OLD T
 
 CREATE TRIGGER record_unsuccessful AFTER DELETE ON delivery.delivery REFERENCING OLD TABLE AS removed FOR EACH STATEMENT EXECUTE FUNCTION delivery.record_unsuccessful();
 
+CREATE TRIGGER reject_unknown_plan BEFORE UPDATE OF updated_at ON delivery.recovery FOR EACH ROW WHEN ((((new.snapshot_at IS NOT NULL) OR (new.undoes IS NOT NULL)) AND (COALESCE((NULLIF(current_setting('weir.feature_level'::text, true), ''::text))::integer, 0) <= 34))) EXECUTE FUNCTION delivery.reject_unknown_plan();
+
 CREATE TRIGGER require_special_ids BEFORE UPDATE OF owner ON delivery.publisher FOR EACH ROW WHEN ((new.owner IS NOT NULL)) EXECUTE FUNCTION delivery.require_version();
 
 CREATE TRIGGER require_special_ids BEFORE INSERT ON delivery.worker FOR EACH ROW EXECUTE FUNCTION delivery.require_version();
@@ -677,6 +705,9 @@ CREATE TRIGGER require_special_ids BEFORE INSERT ON delivery.worker FOR EACH ROW
 CREATE TRIGGER require_version BEFORE UPDATE OF owner ON delivery.queue FOR EACH ROW WHEN ((new.owner IS NOT NULL)) EXECUTE FUNCTION delivery.require_version();
 
 CREATE TRIGGER require_version BEFORE UPDATE OF updated_at ON delivery.recovery FOR EACH ROW EXECUTE FUNCTION delivery.require_version();
+
+ALTER TABLE ONLY delivery.cancellation_step
+    ADD CONSTRAINT cancellation_step_recovery_fkey FOREIGN KEY (recovery) REFERENCES delivery.recovery(id) ON DELETE CASCADE;
 
 ALTER TABLE ONLY delivery.failure_summary
     ADD CONSTRAINT failure_summary_subscription_fkey FOREIGN KEY (subscription) REFERENCES delivery.subscription(key) ON DELETE CASCADE;

@@ -88,6 +88,7 @@ export const redrives = pgSchema("admin").table("redrive", {
   maxPerSecond: integer("max_per_second").notNull(),
   dryRun: boolean("dry_run").notNull(),
   snapshotTime: timestampMicros("snapshot_time").notNull(),
+  planned: integer(),
   cursorTime: timestampMicros("cursor_time"),
   cursorTopic: text("cursor_topic"),
   cursorPartition: integer("cursor_partition"),
