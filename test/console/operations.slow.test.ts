@@ -1,8 +1,9 @@
-import { type Page } from "playwright-core";
+import { type Locator, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { DesiredState, RestartStep } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
 import { AS_WATCHED, type Application, createApplication } from "../support/outbox/application.ts";
@@ -62,6 +63,15 @@ const figure = (page: Page, label: string) =>
   page.locator(".stat").filter({ has: page.getByText(label, { exact: true }) });
 const valueOf = (page: Page, label: string) =>
   expect.poll(() => figure(page, label).locator("strong").textContent());
+
+const LAPTOP = { width: 1280, height: 800 };
+
+/** Whether an element is within a laptop's width, with none of its text cut off. */
+const isWhole = (element: Locator): Promise<boolean> =>
+  element.evaluate(
+    (each, width) => each.getBoundingClientRect().right <= width && each.scrollWidth <= each.clientWidth,
+    LAPTOP.width,
+  );
 
 describe("a new installation", () => {
   it("explains each empty page", async () => {
@@ -206,19 +216,21 @@ describe("dead letters", () => {
       suite.weir,
       Array.from({ length: 90 }, () => ({ value: Buffer.from("no event") })),
     );
-    await expect
-      .poll(
-        async () =>
-          (await clients.deadLetters.listDeadLetters({ reason: "UNKNOWN_MODE", pageSize: 200 })).deadLetters
-            .length,
-      )
-      .toBe(91);
+    const countUnknownMode = async () =>
+      (await clients.deadLetters.listDeadLetters({ reason: "UNKNOWN_MODE", pageSize: 200 })).deadLetters
+        .length;
+    await expect.poll(countUnknownMode).toBe(91);
     const page = await suite.open("dead-letters?reason=UNKNOWN_MODE");
     await button(page, "Start redrive…").click();
     await page.getByLabel("Records per second").fill("1");
     await button(page, "Review plan").click();
     await expectText(page.getByRole("dialog"), /^91$/);
+    await publish(suite.weir, [{ value: Buffer.from("after the plan") }]);
+    await expect.poll(countUnknownMode).toBe(92);
     await confirm(page, "redrive", "Start redrive");
+    await expectText(page, /^[1-9]\d* of 91 planned/);
+    await goTo(page, "Dead letters");
+    await page.getByRole("link", { name: "View the redrive" }).click();
     await expectText(page, /^[1-9]\d* of 91 planned/);
     await button(page, "Pause").click();
     await button(page, "Resume").waitFor();
@@ -368,21 +380,35 @@ describe("consumers", () => {
     await expect.poll(async () => (await clients.search.searchEvents({ filter })).events).toHaveLength(12);
   });
 
-  it("acknowledges a skip", async () => {
+  it("shows a skip among what needs attention and in the list, and acknowledges it", async () => {
     const { name } = await consumer();
     const wait = { seconds: 25n };
-    await clients.consumers.pauseConsumer({ name, wait });
-    await send([{ id: "done-without" }], Stage.ACCEPTED);
-    await clients.consumers.restartConsumer({
-      name,
-      target: { case: "latest", value: {} },
-      dryRun: false,
-      wait,
-    });
-    const page = await suite.open(`consumers?name=${name}`);
+    async function skip(id: string): Promise<void> {
+      await clients.consumers.pauseConsumer({ name, wait });
+      await send([{ id }], Stage.ACCEPTED);
+      await clients.consumers.restartConsumer({
+        name,
+        target: { case: "latest", value: {} },
+        dryRun: false,
+        wait,
+      });
+    }
+    await skip("done-without");
+    const page = await suite.open("");
+    const attention = page.getByRole("region", { name: "Needs attention" });
+    await attention.getByRole("link", { name: "Events were skipped" }).click();
+    await expectText(rows(page, "Consumer groups"), "Up to 1");
+    await screenshot(page, "consumers-skipped");
+    await rows(page, "Consumer groups").getByRole("link").click();
+    await button(page, "Acknowledge…").click();
+    await expectText(page, "You do without up to 1 record.");
+    await skip("after-the-review");
+    await confirm(page, "acknowledge", "Acknowledge");
+    await expectText(page, "More records have been skipped meanwhile.");
+    await button(page, "Cancel").click();
     await button(page, "Acknowledge…").click();
     await confirm(page, "acknowledge", "Acknowledge");
-    await expectText(page, "Acknowledged up to 1 skipped record.");
+    await expectText(page, "Acknowledged up to 2 skipped records.");
     await button(page, "Acknowledge…").waitFor({ state: "detached" });
   });
 });
@@ -403,6 +429,91 @@ describe("the audit log", () => {
     await page.reload();
     await expectText(page.getByRole("dialog"), '"filter": "bogus ="');
     await screenshot(page, "audit-entry");
+  });
+
+  it("shows the whole name of a tenant's resource on a laptop", async () => {
+    const name = "tenants/globex-international/subscriptions/production-orders-endpoint";
+    await expect(clients.subscriptions.pauseSubscription({ name })).rejects.toThrow("not_found");
+    const page = await suite.open("audit");
+    await page.setViewportSize(LAPTOP);
+    const cell = page.getByRole("cell", { name });
+    expect([await isWhole(cell), await isWhole(cell.locator(".name"))]).toEqual([true, true]);
+    await screenshot(page, "audit-laptop");
+  });
+});
+
+describe("bulk actions", () => {
+  async function createQueue(id: string): Promise<string> {
+    const { subscription } = await clients.subscriptions.createSubscription({
+      subscriptionId: id,
+      subscription: { filter: `source = "/${id}"`, destination: { case: "pull", value: {} } },
+    });
+    return subscription!.name;
+  }
+
+  it("cancels what was reviewed, and undoes exactly that", async () => {
+    const parent = await createQueue("clicks");
+    const click = (...ids: string[]) =>
+      send(ids.map((id) => ({ id, source: "/clicks", subject: "buy-now" })));
+    const list = async (state: DeliveryState) =>
+      (await clients.deliveries.listDeliveries({ parent, state })).deliveries;
+    await click("1", "2", "3");
+    const page = await suite.open(`subscriptions?name=${parent}`, { pollsOften: true });
+    await page.setViewportSize(LAPTOP);
+    await button(page, "More actions").click();
+    await page.getByRole("menuitem", { name: "Cancel deliveries…" }).click();
+    await page.getByLabel("Only events that match").fill('subject = "buy-now"');
+    await button(page, "Review plan").click();
+    await expectText(page.getByRole("dialog").locator("strong"), /^3$/);
+    await click("4", "5");
+    await confirm(page, "cancel", "Cancel deliveries");
+    await expectText(page, "Cancelled 3 deliveries");
+    expect(await isWhole(page.getByRole("cell", { name: "3", exact: true }))).toBe(true);
+
+    const { name: stopped } = (await list(DeliveryState.PENDING))[0]!;
+    await clients.deliveries.cancelDelivery({ name: stopped });
+    await button(page, "Undo…").click();
+    await expectText(page.getByRole("dialog").locator("strong"), /^3$/);
+    await screenshot(page, "undo-plan");
+    await confirm(page, "recover", "Start recovery");
+    await expectText(rows(page, "Recoveries").first(), /^Undo cancel$/);
+    await expectText(rows(page, "Recoveries").first(), "Completed");
+    expect((await list(DeliveryState.CANCELLED)).map(({ name }) => name)).toEqual([stopped]);
+    await screenshot(page, "recoveries-laptop");
+  });
+
+  it("names each subscription with failed deliveries among the dead letters", async () => {
+    for (const id of ["invoices", "mails"]) {
+      const subscription = await createQueue(id);
+      await send([{ source: `/${id}` }]);
+      const { deliveries } = await clients.deliveries.pullDeliveries({ subscription });
+      await clients.deliveries.rejectDeliveries({ subscription, ackIds: [deliveries[0]!.ackId] });
+    }
+    const page = await suite.open("dead-letters");
+    await expect
+      .poll(() => page.getByRole("link", { name: "the failed deliveries of" }).allInnerTexts())
+      .toEqual(["the failed deliveries of mails", "the failed deliveries of invoices"]);
+    await screenshot(page, "dead-letters-failed-deliveries");
+  });
+
+  it("promises a new event only for the first replay of a conflict", async () => {
+    const event = { id: "twice", source: "/conflicts", time: new Date().toISOString() };
+    await send([{ ...event, subject: "first" }]);
+    await send([{ ...event, subject: "second" }], Stage.ACCEPTED);
+    const conflicts = async () =>
+      (await clients.deadLetters.listDeadLetters({ reason: "CONFLICT" })).deadLetters;
+    await expect.poll(conflicts).toHaveLength(1);
+    const page = await suite.open(`dead-letters?name=${encodeURIComponent((await conflicts())[0]!.name)}`);
+    const dialog = page.getByRole("dialog");
+    await button(page, "Replay…").click();
+    await expectText(dialog, "delivered as a new event");
+    await confirm(page, "replay", "Replay");
+    await button(page, "Done").click();
+    await expectText(page, "Replayed as");
+    await button(page, "Replay…").click();
+    await expectText(dialog, "was replayed before");
+    expect(await dialog.textContent()).not.toContain("delivered as a new event");
+    await screenshot(page, "replay-again");
   });
 });
 

@@ -30,10 +30,11 @@ const PAGES = new Map([
 
 const COLUMNS: readonly Column<AuditEntry>[] = [
   { header: "Time", width: 184, cell: ({ time }) => <Time value={time} /> },
-  { header: "User", width: 220, cell: ({ principal }) => <Name>{principal}</Name> },
+  { header: "User", width: 170, cell: ({ principal }) => <Name>{principal}</Name> },
   {
     header: "Action",
-    width: 250,
+    width: 220,
+    wraps: true,
     cell: ({ method, dryRun }) => (
       <>
         {humanize(idOf(method))} {dryRun && <Badge>Dry run</Badge>}
@@ -42,6 +43,7 @@ const COLUMNS: readonly Column<AuditEntry>[] = [
   },
   {
     header: "Resource",
+    wraps: true,
     cell: (entry) =>
       isUnread(entry) ? (
         <span className="muted">Unknown: the request was not read</span>

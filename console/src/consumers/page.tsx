@@ -4,9 +4,10 @@ import { Layers, Server } from "lucide-react";
 import { type Consumer, ConsumerAdminService } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { api, LIVE } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
-import { Count, idOf } from "../admin/values.tsx";
+import { Count, Dash, idOf } from "../admin/values.tsx";
 import { usePacedQuery } from "../api/paced-query.ts";
 import { useMissingScope } from "../auth/session.ts";
+import { formatCount } from "../lib/format.ts";
 import { href, useUrlState } from "../lib/url-state.ts";
 import { subscriptionLabel } from "../subscriptions/names.ts";
 import { formatBacklog, StatusBadge as ConditionBadge } from "../subscriptions/status.tsx";
@@ -39,6 +40,13 @@ const GROUP_COLUMNS: readonly Column<Consumer>[] = [
     cell: ({ members }) => <Count value={members.filter(({ gone }) => !gone).length} />,
   },
   { header: "Not stored yet", width: 120, align: "right", cell: ({ lag }) => <Count value={lag} /> },
+  {
+    header: "Skipped records",
+    width: 140,
+    align: "right",
+    cell: ({ skipped }) =>
+      skipped ? <span className="text-warning">Up to {formatCount(skipped.records)}</span> : <Dash />,
+  },
   { header: "Oldest waiting", width: 150, align: "right", cell: formatOldestAge },
 ];
 

@@ -51,15 +51,22 @@ export function SkippedNotice({ consumer }: { readonly consumer: Consumer }) {
 }
 
 function AcknowledgeDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
+  const countSkipped = async (): Promise<bigint> =>
+    (await api.consumers.getConsumer({ name })).consumer?.skipped?.records ?? 0n;
+  async function acknowledge(reviewed: bigint): Promise<void> {
+    if ((await countSkipped()) > reviewed)
+      throw new Error("More records have been skipped meanwhile. Close this dialog, and review them again.");
+    toast(describeAcknowledged(await api.accounting.acknowledgeLoss({})));
+  }
   return (
     <ConfirmDialog
       title="Acknowledge the skip"
       description="Sums then count as complete without the skipped events. You can still store those events with an offset reset, while the event log has them."
-      plan={async () => (await api.consumers.getConsumer({ name })).consumer?.skipped?.records ?? 0n}
+      plan={countSkipped}
       blocked={(records) => (records === 0n ? "No skip is left to acknowledge." : undefined)}
       phrase="acknowledge"
       action="Acknowledge"
-      run={async () => toast(describeAcknowledged(await api.accounting.acknowledgeLoss({})))}
+      run={acknowledge}
       onClose={onClose}
     >
       {(records) => (

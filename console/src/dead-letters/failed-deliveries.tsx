@@ -1,29 +1,42 @@
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "wouter";
 
-import { findFailedDelivery } from "#frontend/deliveries/find-failed.ts";
+import { listFailedSubscriptions } from "#frontend/deliveries/find-failed.ts";
 import { api } from "../admin/clients.ts";
 import { useMissingScope } from "../auth/session.ts";
 import { href } from "../lib/url-state.ts";
-import { subscriptionLabel, subscriptionOf } from "../subscriptions/names.ts";
+import { subscriptionLabel } from "../subscriptions/names.ts";
 import { Notice } from "../ui/feedback.tsx";
 
-/** Points to failed deliveries, if there are any and the token may read them. */
+const MAX_NAMED = 10;
+
+/** Points to the subscriptions that have failed deliveries, if there are any and the token may read them. */
 export function FailedDeliveriesNotice() {
-  const { data: name } = useQuery({
-    queryKey: ["failed delivery"],
-    queryFn: async () => (await findFailedDelivery(api)) ?? null,
+  const { data } = useQuery({
+    queryKey: ["failed subscriptions"],
+    queryFn: () => listFailedSubscriptions(api),
     enabled: useMissingScope("subscriptions.read") === undefined,
   });
-  if (!name) return null;
+  if (data === undefined || data.names.length === 0) return null;
+  const { names, isComplete } = data;
   return (
     <Notice>
       <strong>Some deliveries have failed.</strong> They are not dead letters, and are kept with their
       subscription. See{" "}
-      <Link href={href("/subscriptions", { name: subscriptionOf(name), state: "failed" })}>
-        the failed deliveries of {subscriptionLabel(name)}
-      </Link>
-      , which has the latest failure.
+      {names.slice(0, MAX_NAMED).map((name, index) => (
+        <span key={name}>
+          {index > 0 && ", "}
+          <Link href={href("/subscriptions", { name, state: "failed" })}>
+            the failed deliveries of {subscriptionLabel(name)}
+          </Link>
+        </span>
+      ))}
+      .{" "}
+      {(names.length > MAX_NAMED || !isComplete) && (
+        <>
+          Other <Link href="/subscriptions">subscriptions</Link> may have some too.
+        </>
+      )}
     </Notice>
   );
 }

@@ -2,6 +2,7 @@ import { useState } from "react";
 
 import {
   type DeadLetter,
+  DeadLetterState,
   ReplayAction,
   type ReplayDeadLettersResponse,
   ReplayOutcome,
@@ -31,7 +32,7 @@ export function ReplayDialog({ letters, onReplayed, onClose }: ReplayDialogProps
     <ConfirmDialog
       wide
       title={`Replay ${plural(names.length, "dead letter")}`}
-      description="The original records are published again. Each event is still stored only once. A conflict gets a new id, and is delivered as a new event."
+      description="The original records are published again. Each event is still stored only once."
       plan={() => api.deadLetters.replayDeadLetters({ names, dryRun: true })}
       blocked={({ skipped }) => (skipped > 0 ? "Some of these dead letters cannot be replayed." : undefined)}
       phrase="replay"
@@ -50,10 +51,30 @@ export function ReplayDialog({ letters, onReplayed, onClose }: ReplayDialogProps
               {plural(skipped, "dead letter")} cannot be replayed. Select only the others.
             </Notice>
           )}
+          <ConflictNotices letters={letters} />
           <Steps label="Plan" steps={plan} letters={letters} />
         </>
       )}
     </ConfirmDialog>
+  );
+}
+
+/** A conflict's new id comes from its content, so only its first replay makes a new event. */
+function ConflictNotices({ letters }: Pick<ReplayDialogProps, "letters">) {
+  const conflicts = letters.filter(({ reason }) => reason === "CONFLICT");
+  const repeated = conflicts.filter(({ state }) => state === DeadLetterState.REPLAYED).length;
+  return (
+    <>
+      {repeated < conflicts.length && (
+        <Notice>The first replay of a conflict gets a new id, and is delivered as a new event.</Notice>
+      )}
+      {repeated > 0 && (
+        <Notice tone="warning">
+          {plural(repeated, "conflict was", "conflicts were")} replayed before. Every replay of a conflict is
+          the same event, so if that event is stored, nothing more is stored or delivered.
+        </Notice>
+      )}
+    </>
   );
 }
 

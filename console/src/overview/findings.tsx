@@ -29,6 +29,7 @@ const MAX_NOTES = 5;
 /** What the findings of a part concern if they name no resource. */
 const COLLECTIONS: Readonly<Record<string, string>> = {
   "dead letters": "deadLetters",
+  "skipped events": "consumers",
   tenants: "tenants/-/subscriptions",
 };
 
@@ -130,12 +131,12 @@ function linkOf({ resource, part }: Finding): Pick<Problem, "page" | "href"> | u
   return pageOf(resource || (COLLECTIONS[part] ?? part));
 }
 
-/** Whether a finding is only for information. */
-export function isNote({ severity }: Finding): boolean {
-  return severity === FindingSeverity.NOTE;
+/** Whether a finding is only for information. A skip pages nobody, but it waits for someone's decision. */
+export function isNote({ severity, code }: Finding): boolean {
+  return severity === FindingSeverity.NOTE && code !== "EVENTS_SKIPPED";
 }
 
 /** The colour of a problem or warning. */
 export function toneOf({ severity }: Finding): Tone {
-  return severity === FindingSeverity.WARNING ? "warning" : "danger";
+  return severity === FindingSeverity.WARNING || severity === FindingSeverity.NOTE ? "warning" : "danger";
 }
