@@ -15,7 +15,11 @@ import { createService } from "./rpc/service.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { AccountingService, AuditService, ConsumerAdminService, DeadLetterAdminService, OverviewService };
-export { type GetStorageResponse, type LossPeriod } from "./gen/weir/admin/v1/accounting_pb.ts";
+export {
+  type GetStorageResponse,
+  type LossPeriod,
+  type RowGroupAudit,
+} from "./gen/weir/admin/v1/accounting_pb.ts";
 export { type ApiKey, ApiKeyService } from "./gen/weir/admin/v1/api_key_pb.ts";
 export { type AuditEntry } from "./gen/weir/admin/v1/audit_pb.ts";
 export {

@@ -96,6 +96,7 @@ export interface ServerContext extends ServerProcess {
   /** Undefined if PostgreSQL keeps the events. */
   readonly clusterHealth: StoreProvider["clusterHealth"];
   readonly findIndexProblem: StoreProvider["findIndexProblem"];
+  readonly compareGroups?: StoreProvider["compareGroups"];
   /** The event store, using the connections of a pool. */
   readonly storeOn: (database: Database) => EventStore<Tx>;
   readonly schema: SchemaWatch;
@@ -152,7 +153,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
   const readDatabase = openPool(pooled, "read", READING);
   const progressDatabase = openPool(pooled, "progress", READING);
 
-  const { storeOn, clusterHealth, findIndexProblem } = resources.use(
+  const { storeOn, clusterHealth, findIndexProblem, compareGroups } = resources.use(
     await openStoreProvider(config.opensearch.cluster),
   );
   const schema = createSchemaWatch(readDatabase, config.search.databaseUrl !== undefined);
@@ -182,6 +183,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     queueDatabase: budget.open("admin", { settings: QUEUE_SETTINGS }),
     clusterHealth,
     findIndexProblem,
+    compareGroups,
     storeOn,
     schema,
     outboxes: openOutboxes(process, { url: config.database.url, pool: budget.open("monitor").pool }),

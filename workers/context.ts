@@ -115,6 +115,7 @@ async function openStore(
     readRetention,
     maxPartitions: config.maintenance.maxTablePartitions,
   });
-  const storing = { db: storingDb, store: storeOn(storingDb, { retention }) };
-  return { store: storeOn(db, { retention }), storing, maintenance, readRetention, clusterHealth };
+  const options = { retention, facetExtensions: config.facets.extensions };
+  const storing = { db: storingDb, store: storeOn(storingDb, options) };
+  return { store: storeOn(db, options), storing, maintenance, readRetention, clusterHealth };
 }

@@ -7,6 +7,7 @@ import { toDate } from "../command/time.ts";
 import { openOutput } from "../output/output.ts";
 import { formatCount, plural } from "../output/progress.ts";
 import { toTable } from "../output/table.ts";
+import { describeDifference, describeRowGroups, type RowGroups, toRowGroups } from "./row-groups.ts";
 
 interface Options extends ConnectionOptions {
   readonly json?: true;
@@ -61,7 +62,7 @@ export function define(command: WeirCommand): void {
       "Run the offset audit, which compares the event log with the event store. Every offset that the workers have processed must be a stored event, an expired " +
         "event, a duplicate, a dead letter or a recorded skip.\n\n" +
         "Prints one line per partition and the period that the log still covers, then any unaccounted or contradictory offset ranges, and any partitions that " +
-        "could not be audited. If the log has lost records, or the topic was recreated, it gives the period whose events may be lost. It also names the OpenSearch indices that have lost events.",
+        "could not be audited. If the log has lost records, or the topic was recreated, it gives the period whose events may be lost. With OpenSearch, it also names the indices that have lost events, and compares the row groups with the documents.",
     )
     .option("--json", "print the report as JSON")
     .option(
@@ -72,7 +73,7 @@ export function define(command: WeirCommand): void {
     .connectionOptions("the scope admin.read, and admin.write for --acknowledge-loss")
     .exitCodes({
       0: "every offset is accounted for",
-      1: "an offset is unaccounted for, events may be lost, or the audit is inconclusive",
+      1: "an offset is unaccounted for, events may be lost, row groups differ from their documents, or the audit is inconclusive",
       2: "invalid arguments",
       3: "the audit did not finish",
     })
@@ -85,6 +86,7 @@ async function audit(options: Options): Promise<number> {
   const subject = { group: "", topic: "" };
   let lossPeriods: readonly Loss[] = [];
   let indexLosses: readonly IndexLoss[] = [];
+  let rowGroups: RowGroups | undefined;
   let hasAcknowledged = false;
   try {
     if (options.acknowledgeLoss) {
@@ -114,6 +116,7 @@ async function audit(options: Options): Promise<number> {
         index,
         missingEvents: Number(missingEvents),
       }));
+      rowGroups = each.rowGroups && toRowGroups(each.rowGroups);
       partitions.push({
         partition: each.partition,
         logStart: Number(each.logStart),
@@ -144,10 +147,11 @@ async function audit(options: Options): Promise<number> {
     ...partitions.flatMap(doubtsOf),
     ...lossPeriods.filter(({ acknowledgeTime }) => acknowledgeTime === null).map(describeLoss),
     ...indexLosses.map(describeIndexLoss),
+    ...(rowGroups?.differences.map(describeDifference) ?? []),
   ];
   const text = options.json
-    ? `${JSON.stringify({ ...subject, unaccounted, doubts, partitions, lossPeriods, indexLosses }, undefined, 2)}\n`
-    : formatReport(subject, partitions, unaccounted, doubts, lossPeriods, indexLosses);
+    ? `${JSON.stringify({ ...subject, unaccounted, doubts, partitions, lossPeriods, indexLosses, rowGroups }, undefined, 2)}\n`
+    : formatReport(subject, partitions, unaccounted, doubts, lossPeriods, indexLosses, rowGroups);
   await openOutput().write(text);
   return unaccounted === 0 && doubts.length === 0 ? 0 : 1;
 }
@@ -253,6 +257,7 @@ function formatReport(
   doubts: readonly string[],
   lossPeriods: readonly Loss[],
   indexLosses: readonly IndexLoss[],
+  rowGroups: RowGroups | undefined,
 ): string {
   const table = toTable(
     COLUMNS.map(([title]) => title),
@@ -276,10 +281,11 @@ function formatReport(
       ? `${plural(unaccounted, "offset is", "offsets are")} unaccounted for: events may be missing.`
       : acknowledged.length < lossPeriods.length || indexLosses.length > 0
         ? "Events may be lost."
-        : doubts.length > 0
+        : doubts.length > (rowGroups?.differences.length ?? 0)
           ? "The audit is inconclusive: some offsets could not be verified."
           : `Every offset ${acknowledged.length > 0 ? "of the current log " : ""}is accounted for.`;
   const findings = [...gaps, ...doubts, ...unchecked, ...acknowledged.map(describeLoss)];
-  const lines = [...table, "", ...describePeriod(partitions), ...findings, verdict];
+  const ofGroups = rowGroups === undefined ? [] : [describeRowGroups(rowGroups)];
+  const lines = [...table, "", ...describePeriod(partitions), ...findings, ...ofGroups, verdict];
   return `${topic}, stored by ${group}\n\n${lines.join("\n")}\n`;
 }

@@ -6,6 +6,7 @@ import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { openCluster } from "./opensearch/cluster.ts";
 import { findIndexProblem, type IndexProblem } from "./opensearch/diagnose.ts";
+import { compareAllGroups, type GroupComparison } from "./opensearch/groups/compare.ts";
 import { type ClusterHealth, readHealth } from "./opensearch/health.ts";
 import { createOpenSearchMaintenance, createOpenSearchStore } from "./opensearch/index.ts";
 import { createEventStore, createStoreMaintenance } from "./postgres/index.ts";
@@ -16,6 +17,8 @@ export {
   listIndexLosses,
 } from "./opensearch/catalog/event-counts.ts";
 export { describeUnerasedCopy } from "./opensearch/catalog/move.ts";
+export { type GroupDifference } from "./opensearch/groups/compare.ts";
+export { discardGroups, type GroupProgress, readGroupProgress } from "./opensearch/groups/state.ts";
 export { type ClusterHealth } from "./opensearch/health.ts";
 export { describeIndexLosses } from "./opensearch/maintenance/losses.ts";
 export { SEARCH_SETTINGS } from "./postgres/index.ts";
@@ -25,12 +28,17 @@ type MaintenanceOptions = Parameters<typeof createStoreMaintenance>[0];
 /** The event store that a process is configured for. Its pools need the settings of `sessionSettingsOf`. */
 export interface StoreProvider extends AsyncDisposable {
   /** Returns the store on the connections of a pool. One that serves searches needs {@link SEARCH_SETTINGS}. */
-  readonly storeOn: (db: Database, options?: Pick<MaintenanceOptions, "retention">) => EventStore<Tx>;
+  readonly storeOn: (
+    db: Database,
+    options?: Pick<MaintenanceOptions, "retention" | "facetExtensions">,
+  ) => EventStore<Tx>;
   readonly createMaintenance: (options: MaintenanceOptions) => StoreMaintenance<Tx>;
   /** Absent if PostgreSQL keeps the events. It never rejects. */
   readonly clusterHealth?: () => Promise<ClusterHealth>;
   /** Absent if PostgreSQL keeps the events. See {@link findIndexProblem}. */
   readonly findIndexProblem?: (db: Database) => Promise<IndexProblem | undefined>;
+  /** Absent if PostgreSQL keeps the events. See {@link compareAllGroups}. */
+  readonly compareGroups?: (db: Database, signal: AbortSignal) => Promise<GroupComparison>;
 }
 
 /** Chooses OpenSearch if it is configured, and otherwise PostgreSQL. Neither needs to be available yet. */
@@ -48,6 +56,7 @@ export async function openStoreProvider(opensearch: OpenSearchConfig | undefined
     createMaintenance: (options) => createOpenSearchMaintenance({ ...options, cluster }),
     clusterHealth: () => readHealth(cluster),
     findIndexProblem: (db) => findIndexProblem(cluster, db),
+    compareGroups: (db, signal) => compareAllGroups(cluster, db, signal),
     [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose](),
   };
 }

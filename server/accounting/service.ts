@@ -38,8 +38,9 @@ import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { describeCause } from "./describe-loss.ts";
 import { checkEmpty } from "./empty-ranges.ts";
+import { auditRowGroups } from "./row-groups.ts";
 
-interface AccountingContext extends AdminContext<"readDatabase" | "storeOn" | "persist"> {
+interface AccountingContext extends AdminContext<"readDatabase" | "storeOn" | "compareGroups" | "persist"> {
   readonly schema: ReadSource;
   readonly eventLog: {
     readonly name: string;
@@ -83,7 +84,13 @@ export function createAccountingService(server: AccountingContext): ServiceImpl<
 }
 
 async function* auditLog(
-  { readDatabase: database, storeOn, eventLog: { admin }, persist: { group, topic } }: AccountingContext,
+  {
+    readDatabase: database,
+    storeOn,
+    compareGroups,
+    eventLog: { admin },
+    persist: { group, topic },
+  }: AccountingContext,
   signal: AbortSignal,
 ): AsyncGenerator<MessageInitShape<typeof AuditLogResponseSchema>> {
   const store = storeOn(database);
@@ -102,9 +109,11 @@ async function* auditLog(
   const periods = await listLossPeriods(database, { topic, isLogGone }, signal);
   const lossPeriods = periods.map((period) => toLossMessage(topic, period));
   const indexLosses = (await listIndexLosses(database.pool)).map(toIndexLossMessage);
+  const rowGroups = compareGroups && (await auditRowGroups(database, compareGroups, signal));
+  const ofTopic = { group, topic, lossPeriods, indexLosses, ...(rowGroups && { rowGroups }) };
   for (const [partition, { start, end, topicId }] of [...log].toSorted(([a], [b]) => a - b)) {
     const known = passed.get(partition);
-    const bounds = { group, topic, partition, logStart: start, logEnd: end, lossPeriods, indexLosses };
+    const bounds = { ...ofTopic, partition, logStart: start, logEnd: end };
     if (known === undefined || isDifferentLog(known.logId, topicId)) {
       const deleted =
         known === undefined ? deletedUnread(seen.get(partition), { start, topicId }) : undefined;

@@ -1,5 +1,6 @@
 import { type ErasedItem } from "#core/erasures/erasure.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { discardGroups } from "#event-store/index.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
@@ -69,6 +70,8 @@ export async function holdRestored(
     request === undefined ? { isOriginal: true } : await confirmRestore(db, request, ids.length > 0);
   const { hold, hasLog } = await transaction(db, async (tx) => {
     let placed = await placeHold(tx);
+    // OpenSearch was not restored with them, so they can have values that were erased since the backup.
+    await discardGroups(tx);
     await (isOriginal ? becomeOriginal(tx, place) : markAsCopy(tx));
     if (erased !== undefined)
       placed = await noteErasedList(

@@ -1,4 +1,5 @@
 import { checkCapacity } from "../accounting/capacity.ts";
+import { checkRowGroups } from "../accounting/row-groups.ts";
 import { checkConsumers } from "../consumers/check.ts";
 import { logTimeoutMs } from "../consumers/snapshot.ts";
 import { type ServerContext } from "../context.ts";
@@ -80,6 +81,7 @@ export function listChecks(
     { name: "tenants", scope: "subscriptions.read", run: (signal) => checkTenants(queueDatabase, signal) },
     { name: "deliver role", needsWrites: true, run: (signal) => checkDeliverRole(queueDatabase, signal) },
     { name: "consumers", needsWrites: true, run: (signal) => checkConsumers(storing, signal) },
+    ...(context.compareGroups ? [{ name: "row groups", run: () => checkRowGroups(database) }] : []),
     { name: "dead letters", run: () => checkDeadLetters(context) },
     { name: "outboxes", run: (signal) => checkOutboxes(context, signal) },
     { name: "sources", scope: "sources.read", run: (signal) => checkSources(database, signal) },

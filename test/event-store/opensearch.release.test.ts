@@ -1,10 +1,11 @@
+import { listIndices } from "#event-store/opensearch/catalog/indices.ts";
 import { type Cluster } from "#event-store/opensearch/cluster.ts";
+import { startGrouping } from "#event-store/opensearch/groups/state.ts";
 import { createOpenSearchMaintenance, createOpenSearchStore } from "#event-store/opensearch/index.ts";
 import { refresh } from "#event-store/opensearch/refresh.ts";
-import { listIndices } from "#event-store/opensearch/catalog/indices.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { useOpenSearch } from "./opensearch/fixture.ts";
+import { settleGroups, useOpenSearch } from "./opensearch/fixture.ts";
 import { silentLogger } from "../support/logger.ts";
 import { testEventStore } from "./conformance.suite.ts";
 
@@ -40,10 +41,11 @@ testEventStore({
       await db.pool.query("delete from events.opensearch_index");
     } else if (names.length > 0) await deleteDocuments(cluster, names);
     await db.pool.query(
-      "delete from events.timeless_key; update events.committed_offsets set offsets = '{}'",
+      "delete from events.timeless_key; update events.committed_offsets set offsets = '{}'; delete from events.row_group",
     );
+    await startGrouping(db);
   },
-  optimize: async () => {},
+  optimize: () => settleGroups(suite),
 });
 
 async function deleteDocuments(cluster: Cluster, indices: readonly string[]): Promise<void> {

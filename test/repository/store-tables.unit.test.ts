@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 const root = join(import.meta.dirname, "../..");
 /** PostgreSQL's store owns the schema `events`, except for what every store needs, and OpenSearch's own tables. */
 const STORE_TABLE =
-  /\b(?:from|join|into|update|table|truncate|copy)\s+events\.(?!(?:duplicate|timeless_key|log_floor|committed_offsets|opensearch_\w+)\b)\w+/gi;
+  /\b(?:from|join|into|update|table|truncate|copy)\s+events\.(?!(?:duplicate|timeless_key|log_floor|row_group|committed_offsets|opensearch_\w+)\b)\w+/gi;
 
 function tablesNamedIn(pattern: string, exclude: readonly string[] = []): readonly string[] {
   return globSync(pattern, { cwd: root, exclude: ["**/*.test.ts", "**/node_modules", ...exclude] }).flatMap(

@@ -9,7 +9,8 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { sortedGroups } from "#core/testing/aggregation.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { createEventStore, createStoreMaintenance } from "#event-store/postgres/index.ts";
-import { aggregateGroups } from "#event-store/postgres/search/row-groups/aggregate/aggregate.ts";
+import { createGroupSource } from "#event-store/postgres/search/row-groups/source.ts";
+import { aggregateGroups } from "#event-store/row-groups/aggregate/aggregate.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { confirmRule, readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
@@ -141,7 +142,7 @@ export async function sumsFromGroups(
   const plan = planAggregation({ groupBy: ["source"], sum: "data.amount" });
   if (!plan.ok) throw new Error(plan.violations[0].description);
   const query = { filter: filterOf(filter), now: Date.now(), visibility: ALL_EVENTS, plan: plan.value };
-  const steps = aggregateGroups(db, query, undefined);
+  const steps = aggregateGroups(createGroupSource(db, query), query);
   let step = await steps.next();
   while (!step.done) step = await steps.next();
   const aggregation = step.value;

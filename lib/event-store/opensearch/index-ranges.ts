@@ -25,7 +25,7 @@ export function dayOf(time: bigint): number {
 }
 
 /** The times that an index holds, in milliseconds since 1970. */
-export function spanOf({ firstDay, endDay }: IndexRange): TimeSpan {
+export function spanOf({ firstDay, endDay }: Pick<IndexRange, "firstDay" | "endDay">): TimeSpan {
   return { from: firstDay * DAY_MS, before: endDay * DAY_MS };
 }
 

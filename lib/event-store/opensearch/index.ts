@@ -1,4 +1,3 @@
-import { type Age } from "#core/store/age.ts";
 import { type EventStore } from "#core/store/store.ts";
 import { type Database, statementTimeoutOf } from "#postgres/db/pool.ts";
 import { onOneConnection } from "#postgres/db/read.ts";
@@ -8,15 +7,12 @@ import { createEventStore, throwReadError } from "../postgres/index.ts";
 import { type Cluster } from "./cluster.ts";
 import { readRetained, readUsage } from "./maintenance/usage.ts";
 import { createOpenSearchReader, type ReaderOptions } from "./reader.ts";
-import { createOpenSearchWriter } from "./writer.ts";
+import { createOpenSearchWriter, type WriterOptions } from "./writer.ts";
 
 export { createOpenSearchMaintenance } from "./maintenance/maintenance.ts";
 
 /** Options for {@link createOpenSearchStore}. */
-export interface StoreOptions extends Pick<ReaderOptions, "minEvents"> {
-  /** Decides how long new indices are. */
-  readonly retention?: Age | undefined;
-}
+export interface StoreOptions extends Pick<ReaderOptions, "minEvents">, WriterOptions {}
 
 /** Creates the store on a cluster. Its reads have the time limit of the pool's statements. */
 export function createOpenSearchStore(
@@ -29,7 +25,7 @@ export function createOpenSearchStore(
   const postgres = createEventStore(db);
   return {
     ...createOpenSearchReader(cluster, db, { ...options, timeoutMs }),
-    ...createOpenSearchWriter(cluster, db, options.retention),
+    ...createOpenSearchWriter(cluster, db, options),
     logProgress: (source) => postgres.logProgress(source),
     onOneServer: (read, signal) =>
       onOneConnection(db, (one) => read(createOpenSearchStore(cluster, one, options)), signal).catch(

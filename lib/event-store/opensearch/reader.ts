@@ -38,7 +38,7 @@ export function createOpenSearchReader(
     page: (query, signal) => readPage(reader, { ...query, minEvents }, signal),
     payloadStarts: (...rest) => payloadStarts(reader, ...rest),
     export: (query, signal) => exportEvents(reader, { ...query, minEvents }, signal),
-    aggregate: (query, signal) => aggregateEvents(reader, { ...query, minEvents }, signal),
+    aggregate: (query, signal) => aggregateEvents(reader, db, { ...query, minEvents }, signal),
     eventsAt: (...rest) => eventsAt(reader, ...rest),
     count: (query, signal) => summarize(reader, query, minEvents, countMatches, signal),
     facets: (query, signal) => summarize(reader, query, minEvents, countFacets, signal),

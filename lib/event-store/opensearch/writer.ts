@@ -3,6 +3,7 @@ import { type EventWriter } from "#core/store/writer.ts";
 import { type Database, statementTimeoutOf } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
+import { withTenant } from "../row-groups/collect.ts";
 import { listCommitted } from "./catalog/committed-offsets.ts";
 import { type Cluster } from "./cluster.ts";
 import { fetchEvents } from "./fetch.ts";
@@ -23,11 +24,24 @@ export function layoutOf({ config }: Cluster, retention: Age | undefined): Layou
   return { prefix: config.indexPrefix, indexDays, retentionDays };
 }
 
+/** Options for {@link createOpenSearchWriter}. */
+export interface WriterOptions {
+  /** Decides how long new indices are. */
+  readonly retention?: Age | undefined;
+  /** The extension attributes that get columns in the row groups, besides the tenant. Default: none. */
+  readonly facetExtensions?: readonly string[];
+}
+
 /** Writes events to a cluster. `db` must be the primary database. */
-export function createOpenSearchWriter(cluster: Cluster, db: Database, retention?: Age): EventWriter<Tx> {
+export function createOpenSearchWriter(
+  cluster: Cluster,
+  db: Database,
+  { retention, facetExtensions = [] }: WriterOptions = {},
+): EventWriter<Tx> {
+  const extensions = withTenant(facetExtensions);
   const layout = layoutOf(cluster, retention);
   return {
-    write: (batches) => writeEvents(cluster, db, layout, batches),
+    write: (batches) => writeEvents(cluster, db, layout, extensions, batches),
     rejectionOf: (error) => (error instanceof RejectedEventError ? error.message : undefined),
     findRejected: async (events) =>
       new Map(
@@ -36,7 +50,7 @@ export function createOpenSearchWriter(cluster: Cluster, db: Database, retention
           return reason === undefined ? [] : [[event, reason] as const];
         }),
       ),
-    erase: (tx, keys) => eraseEvents(cluster, tx, keys),
+    erase: (tx, keys) => eraseEvents(cluster, tx, keys, extensions),
     fetch: (tx, keys) => fetchEvents(cluster, tx, keys),
     listKeys: (tx, range, limit) =>
       listKeys({ cluster, db: tx, timeoutMs: statementTimeoutOf(db) }, range, limit),

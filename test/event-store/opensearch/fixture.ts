@@ -2,6 +2,7 @@ import { beforeAll } from "vitest";
 
 import { listIndexLosses } from "#event-store/index.ts";
 import { type Cluster } from "#event-store/opensearch/cluster.ts";
+import { updateGroups } from "#event-store/opensearch/groups/upkeep.ts";
 import { readAliases } from "#event-store/opensearch/indices.ts";
 import { checkForLosses } from "#event-store/opensearch/maintenance/losses.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -59,4 +60,10 @@ export async function loseEvents(cluster: Cluster, ...ids: readonly string[]): P
   for (const { _index: index, _id: id } of hits.hits)
     await cluster.request({ method: "DELETE", path: `/${index}/_doc/${id}`, query: { refresh: true } });
   return [...(await readAliases(cluster))].find(([, index]) => index === hits.hits[0]!._index)![0];
+}
+
+/** Does the maintain role's work on the row groups until none is left, without comparing them with the documents. */
+export async function settleGroups({ cluster, db }: { cluster: Cluster; db: Database }): Promise<void> {
+  const options = { cluster, db, extensions: ["n", "tenant"] };
+  while (await updateGroups(options, new AbortController().signal)) continue;
 }

@@ -2,9 +2,11 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { checkStore } from "#event-store/diagnose.ts";
+import { mendGroups } from "#event-store/opensearch/groups/upkeep.ts";
 import { findLosses } from "../../../cli/deliveries/verify/doubts.ts";
 import { createWeirClient } from "../../../sdk/index.ts";
 import { readCompleteness, runCli } from "../../support/cli/status.ts";
+import { silentLogger } from "../../support/logger.ts";
 import { rejectionOf } from "../../support/server/clients.ts";
 import { checkLosses, loseEvents, useOpenSearch } from "./fixture.ts";
 import { logOf, type Product, startProduct } from "./product.ts";
@@ -153,6 +155,10 @@ test("a lost event fails the status, the audit and the doctor, until the loss is
   expect(await findLosses(client)).toEqual([expect.stringContaining(loss)]);
   expect(await readCompleteness(fixture.weir)).toMatchObject({ complete: false, mayBeLost: true });
 
+  await mendGroups(
+    { cluster: suite.cluster, db, extensions: [], log: silentLogger },
+    new AbortController().signal,
+  );
   const { stdout, stderr: notice } = await cli("audit", "--acknowledge-loss", "--json");
   expect(notice).toContain("Acknowledged the loss of 1 event from");
   // The record is still in Kafka, so its offset stays unaccounted for.

@@ -1,7 +1,7 @@
 import type pg from "pg";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
 
-import { cacheOf } from "#event-store/postgres/search/row-groups/cache.ts";
+import { cacheOf } from "#event-store/row-groups/cache.ts";
 import { type Budget, createBudget } from "#postgres/db/budget/budget.ts";
 import { type PoolName, servePools, serverPools, workerPools } from "#postgres/db/budget/pools.ts";
 import { budgetSize, type ProcessKind } from "#postgres/db/budget/size.ts";

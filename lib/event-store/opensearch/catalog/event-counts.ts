@@ -2,6 +2,7 @@ import { type Tx } from "#postgres/db/tx.ts";
 
 import { type LogEnd } from "./committed-offsets.ts";
 import { type IndexRow } from "./indices.ts";
+import { type EndRows, LOG_ENDS, toLogEnds } from "./passed.ts";
 
 // Weir never deletes a document from a listed index, and a document keeps its offset. So an index has lost events if it
 // has fewer documents below the committed offsets than the commits have added. Newer events cannot make up for them.
@@ -32,23 +33,13 @@ select array(
   from events.opensearch_index,
     lateral (select coalesce(sum(events), 0) as counted from events.opensearch_offsets where index_name = name) as commits
   where removed_index is null order by days desc
-) as indices, array(
-  select json_build_array(topic, partition, log::text, upper(offsets)::text) from events.committed_offsets
-) as ends`;
+) as indices, ${LOG_ENDS} as ends`;
 
 /** See {@link EventCounts}. */
 export async function readEventCounts(db: Pick<Tx, "query">): Promise<EventCounts> {
-  type Row = Pick<EventCounts, "indices"> & { ends: readonly (readonly [string, number, string, string])[] };
+  type Row = Pick<EventCounts, "indices"> & { readonly ends: EndRows };
   const { indices, ends } = (await db.query<Row>({ text: READ_COUNTS })).rows[0]!;
-  return {
-    indices,
-    ends: ends.map(([topic, partition, log, end]) => ({
-      topic,
-      partition,
-      log: BigInt(log),
-      end: BigInt(end),
-    })),
-  };
+  return { indices, ends: toLogEnds(ends) };
 }
 
 const RECORD_COUNT = `

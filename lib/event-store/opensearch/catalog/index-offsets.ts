@@ -3,8 +3,9 @@ import { type OffsetRange } from "#core/store/log.ts";
 import { bulkRows } from "#postgres/db/bulk-rows.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
-import { commitOffsets, type PartitionLog } from "./committed-offsets.ts";
+import { commitOffsets, type LogEnd, type PartitionLog } from "./committed-offsets.ts";
 import { type IndexRow } from "./indices.ts";
+import { endOf } from "./passed.ts";
 
 // An event's time chooses its index, and says nothing about its offset. So each commit records the offsets that went to
 // each index. What a move or Weir 0.3 has committed lacks that record, and counts as being in every index.
@@ -39,25 +40,23 @@ export async function commitLocated(
   tx: Tx,
   ranges: readonly (PartitionLog & OffsetRange)[],
   records: readonly Located[],
-): Promise<void> {
+): Promise<readonly LogEnd[]> {
   // First, because its locks keep other transactions from the same partitions' rows.
   const ends = await commitOffsets(tx, ranges, { isLocated: true });
-  if (records.length === 0) return;
+  if (records.length === 0) return ends;
   const groups = Map.groupBy(records, (each) => `${each.index} ${each.partition} ${each.log} ${each.topic}`);
   const rows = [...groups.values()].map((group) => {
-    const { topic, partition, log } = group[0]!;
-    const before = ends.find(
-      (each) => each.partition === partition && each.log === log && each.topic === topic,
-    );
+    const end = endOf(ends, group[0]!);
     // A document below the previous end may have been counted already, by a commit or by the check for losses. Counting it
     // twice would report a loss, whereas that check adds any document that is left out here.
-    const added = before ? group.filter(({ isOriginal, offset }) => isOriginal && offset >= before.end) : [];
+    const added = group.filter(({ isOriginal, offset }) => isOriginal && offset >= (end ?? Infinity));
     const offsets = group.map(({ offset }) => offset);
     const first = offsets.reduce((a, b) => (a < b ? a : b));
     const last = offsets.reduce((a, b) => (a > b ? a : b));
     return { ...group[0]!, first, last, events: BigInt(added.length) };
   });
   await tx.query({ name: "opensearch.locate", text: RECORD, values: RANGES.values(rows) });
+  return ends;
 }
 
 const WITH_OFFSETS = `

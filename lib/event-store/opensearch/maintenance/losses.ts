@@ -5,9 +5,9 @@ import { type Logger } from "#runtime/log.ts";
 
 import { type EventCounts, type IndexLoss, readEventCounts, recordCount } from "../catalog/event-counts.ts";
 import { type IndexRow } from "../catalog/indices.ts";
+import { selectPassed } from "../catalog/passed.ts";
 import { type Cluster } from "../cluster.ts";
 import { MissingIndexError } from "../errors.ts";
-import { and, anyOf, compareLong } from "../filter/query.ts";
 import { listRedIndices } from "../health.ts";
 import { isOwn, listNames, readClusterIndices } from "../marks.ts";
 import { refresh } from "../refresh.ts";
@@ -62,13 +62,8 @@ async function countBelow(
 ): Promise<number> {
   await refresh(cluster, [index.name]);
   // With one search for each partition, Lucene can count most segments without reading their documents.
-  const searches = ends.map(({ topic, partition, log, end }) => ({
-    query: and(
-      anyOf("topic", [topic]),
-      { term: { partition } },
-      compareLong("log", "=", log),
-      compareLong("offset", "<", end),
-    ),
+  const searches = ends.map((end) => ({
+    query: selectPassed(end),
     track_total_hits: true,
     // Replaces the cluster's default, which may be too short for a large index.
     timeout: `${TIMEOUT_MS}ms`,

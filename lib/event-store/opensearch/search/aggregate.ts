@@ -1,4 +1,3 @@
-import { Aggregation } from "#core/aggregate/aggregation.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
 import {
@@ -7,25 +6,26 @@ import {
   type Cursor,
   type CursorsQuery,
 } from "#core/store/search.ts";
+import { type Database } from "#postgres/db/pool.ts";
 
-import { scanInto } from "../../scan-aggregate.ts";
+import { aggregate } from "../../row-groups/aggregate/aggregate.ts";
 import { toStoredEvent } from "../document.ts";
 import { and, compareLong, or, type Query } from "../filter/query.ts";
+import { areGroupsFaster, createGroupSource } from "../groups/source.ts";
 import { inBatches, loadSources, ORDERS } from "./hits.ts";
-import { exportEvents } from "./pages.ts";
 import { scan, SCAN_SIZE } from "./scan.ts";
 import { openView, type Reader } from "./view.ts";
 
 /** Implements `EventSearch.aggregate`. */
 export async function* aggregateEvents(
   reader: Reader,
+  db: Database,
   query: AggregateQuery & { readonly minEvents: number },
   signal?: AbortSignal,
 ): AsyncGenerator<AggregateStep> {
-  const aggregation = new Aggregation(query.plan);
-  const batches = exportEvents(reader, { ...query, order: "time desc", after: undefined }, signal);
-  yield* scanInto(aggregation, batches, signal);
-  yield { aggregation };
+  const visible = { ...query, filter: restrictFilter(query.filter, query.visibility) };
+  const method = (await areGroupsFaster(reader, db, visible, signal)) ? "groups" : "scan";
+  yield* aggregate(createGroupSource(reader, db, query, signal), visible, method, signal);
 }
 
 /** Each cursor takes three of the 1,024 clauses that a query can have, and the filter needs some too. */

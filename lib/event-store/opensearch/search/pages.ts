@@ -7,6 +7,7 @@ import { fullKeyOf } from "#core/store/writer.ts";
 import { type IndexRow } from "../catalog/indices.ts";
 import { payloadOf, toRecord, toStoredEvent } from "../document.ts";
 import { visibleTo } from "../filter/compile.ts";
+import { ALL, type Query } from "../filter/query.ts";
 import { spanOf } from "../index-ranges.ts";
 import { type Hit, inBatches, listHits, loadSources, ORDERS } from "./hits.ts";
 import { scan, startTimeout } from "./scan.ts";
@@ -15,6 +16,8 @@ import { listView, narrow, type Reader, refreshView, type View } from "./view.ts
 /** A query for a page, and how many events it checks before it looks at its budget. */
 export interface PageQuery extends ScanQuery {
   readonly minEvents: number;
+  /** Other events are left out. */
+  readonly within?: Query;
 }
 
 /** A range that contains the time of every match. */
@@ -76,7 +79,7 @@ function inSteps(indices: readonly IndexRow[], { order, now, budgetMs }: ScanQue
 
 /** Refreshes only the indices that it searches. */
 async function findMatches(view: View, query: PageQuery, size: number): Promise<Page<Hit>> {
-  const { now, order, after, visibility, budgetMs, minEvents } = query;
+  const { now, order, after, visibility, budgetMs, minEvents, within = ALL } = query;
   const filter = restrictFilter(query.filter, visibility);
   const deadline = performance.now() + (budgetMs ?? Infinity);
   const checkTime = budgetMs === undefined ? startTimeout(view) : undefined;
@@ -92,6 +95,7 @@ async function findMatches(view: View, query: PageQuery, size: number): Promise<
     for await (const { matches, through } of scan(part, {
       filter,
       now,
+      within,
       order: ORDERS[order],
       after,
       sizes,

@@ -2,9 +2,11 @@ import { type TimeBounds } from "#core/filter/time-bounds.ts";
 import { StoreTimeoutError } from "#core/store/store.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
+import { type TimeRange } from "../../time-range.ts";
 import { type IndexRow, listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
 import { ClusterUnavailableError, type Failure, toError } from "../errors.ts";
+import { between, or, type Query } from "../filter/query.ts";
 import { DAY_MICROS, dayOf, indexOfDay } from "../index-ranges.ts";
 import { refreshCommitted } from "../refresh.ts";
 
@@ -28,6 +30,19 @@ export interface View extends Reader {
 
 /** The event times that a read needs: a range, or single times. */
 export type Times = TimeBounds | readonly bigint[];
+
+/** The bounds of a range. */
+export function toBounds({ from, before }: TimeRange): TimeBounds {
+  return {
+    ...(Number.isFinite(from) && { from: BigInt(from) * 1_000n }),
+    ...(Number.isFinite(before) && { before: BigInt(before) * 1_000n }),
+  };
+}
+
+/** Selects the events in any of these ranges. */
+export function selectTimes(ranges: readonly TimeRange[]): Query {
+  return or(...ranges.map((range) => between("time", toBounds(range))));
+}
 
 /** Begins a read. */
 export async function openView(reader: Reader, times: Times, signal?: AbortSignal): Promise<View> {

@@ -11,6 +11,8 @@ import { getDocuments } from "../get.ts";
 
 /** A record, at the address of the document that it becomes or repeats. */
 export interface Offer extends Write {
+  /** The id under which PostgreSQL lists the index. */
+  readonly indexId: number;
   /** Set if it repeats an idempotency key. The address is then another event's, so its document is never written. */
   readonly first?: FullKey | undefined;
 }
@@ -35,7 +37,7 @@ export async function writeOriginals(
   for (const offer of [...own, ...repeats]) firsts.getOrInsert(offer.id, offer);
 
   const originals = new Map<string, Original>();
-  let pending: (Original & Offer)[] = [...firsts.values()];
+  let pending: (Original & Pick<Offer, "first">)[] = [...firsts.values()];
   for (let round = 0; pending.length > 0; round++) {
     if (round === MAX_ROUNDS)
       throw new ClusterUnavailableError("Other workers keep changing the same events.");

@@ -10,11 +10,13 @@ import { isAnyCommitted, type PartitionLog } from "../catalog/committed-offsets.
 import { commitLocated } from "../catalog/index-offsets.ts";
 import { type IndexRow, listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
-import { documentId, logOf } from "../document.ts";
+import { type Document, documentId, logOf } from "../document.ts";
+import { type IndexedEvent } from "../groups/collect.ts";
+import { prepareGroups, type WrittenDocuments } from "../groups/write.ts";
 import { dayOf, indexOfKey, type Layout } from "../index-ranges.ts";
 import { ensureIndices } from "../indices.ts";
 import { claimKeys } from "./idempotency-keys.ts";
-import { isSameRecord, markRestored, type Offer, writeOriginals } from "./originals.ts";
+import { isSameRecord, markRestored, type Offer, type Original, writeOriginals } from "./originals.ts";
 import { outcomesOf } from "./outcomes.ts";
 import { assertStorable } from "./rejections.ts";
 
@@ -26,8 +28,10 @@ export async function writeEvents(
   cluster: Cluster,
   db: Database,
   layout: Layout,
+  extensions: readonly string[],
   batches: readonly EventBatch[],
 ): Promise<(tx: Tx) => Promise<readonly Written[]>> {
+  const buildGroups = await prepareGroups(db, extensions);
   const { offered, expirable } = await toWrites(cluster, db, layout, batches);
   const originals = await writeOriginals(cluster, db, offered.flat());
 
@@ -38,16 +42,35 @@ export async function writeEvents(
 
   const outcomes = await outcomesOf(offered, originals);
   const located = offered.flat().map(({ index, id, document }) => {
-    const original = originals.get(id)!.document;
-    const isOriginal = isSameRecord(original, document) && original.log === document.log;
+    const isOriginal = isOwnDocument(originals.get(id)!.document, document);
     return { ...document.stored.position, log: document.log, index, isOriginal };
   });
+  const commitGroups = await buildGroups({ ranges, ...sortDocuments(offered.flat(), originals) });
   return async (tx) => {
     // From here on retention waits for the transaction, which has locked a checkpoint.
     await assertNotRemoved(tx, expirable);
-    await commitLocated(tx, ranges, located);
+    const ends = await commitLocated(tx, ranges, located);
+    await commitGroups(tx, ends);
     return outcomes;
   };
+}
+
+function isOwnDocument(original: Document, offered: Document): boolean {
+  return isSameRecord(original, offered) && original.log === offered.log;
+}
+
+/** Finds the documents of a write that concern the row groups. A duplicate of a committed event changes none. */
+function sortDocuments(
+  offers: readonly Offer[],
+  originals: ReadonlyMap<string, Original>,
+): Pick<WrittenDocuments, "own" | "rewritten"> {
+  const own = new Map<string, IndexedEvent>();
+  for (const { id, indexId, document } of offers) {
+    const original = originals.get(id)!.document;
+    if (isOwnDocument(original, document)) own.set(id, { stored: original.stored, index: indexId });
+  }
+  const rewritten = originals.values().filter(({ id, replaces }) => replaces !== undefined && !own.has(id));
+  return { own: [...own.values()], rewritten: Array.from(rewritten, ({ document }) => document.stored) };
 }
 
 /** A batch's range, or else the offset of each of its events. */
@@ -96,8 +119,8 @@ async function toWrites(
       const stored = retries.get(event) ?? event;
       const first = firsts.get(stored);
       const key = first ?? fullKeyOf(stored);
-      const index = indexOfKey(indices, key)!.name;
-      return { index, id: documentId(key), document: { stored, storedAt, log }, first };
+      const { name: index, id: indexId } = indexOfKey(indices, key)!;
+      return { index, indexId, id: documentId(key), document: { stored, storedAt, log }, first };
     });
   });
   const used = [...new Set(keys.map((key) => indexOfKey(indices, key)!))];

@@ -7,7 +7,7 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { countPendingOffsets } from "../log/segments.ts";
 import { rollUp } from "../rollups/roll-up.ts";
-import { backfillPayloads } from "../search/row-groups/payloads/backfill.ts";
+import { backfillPayloads } from "../search/row-groups/backfill.ts";
 import { groupRows } from "../search/row-groups/build.ts";
 
 /** The options of {@link createRollUp}. */

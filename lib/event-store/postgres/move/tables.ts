@@ -16,7 +16,7 @@ export async function measureEvents(db: Database): Promise<TableSize> {
   const table = await eventTable(db);
   const { rows } = await db.pool.query<TableSize>(
     `select greatest(sum(greatest(reltuples, 0)), (select count(*) from (select from ${table} limit 100000) as few))::float8 as events,
-      (sum(pg_total_relation_size(oid)) + pg_total_relation_size('events.row_group'))::float8 as bytes
+      sum(pg_total_relation_size(oid))::float8 as bytes
     from ${leavesOf(`'${table}'::regclass`)}`,
   );
   return rows[0]!;
@@ -39,6 +39,7 @@ export async function resumeRetention(tx: Tx): Promise<void> {
 // reports this SQLSTATE as DATABASE_UNAVAILABLE, so clients retry and keep their cursors.
 const HIDE = `
 alter table events.event rename to moved_event;
+truncate events.row_group;
 create function events.no_events() returns setof events.moved_event language plpgsql rows 1 as $$
 begin
   if ${USES_POSTGRES} then
@@ -47,7 +48,7 @@ begin
 end $$;
 create view events.event as select * from events.no_events()`;
 
-/** Makes the events' table look empty to the processes that use OpenSearch, and unavailable to all others. */
+/** Makes the events' table look empty to the processes that use OpenSearch, and unavailable to all others. Deletes their row groups. */
 export async function hideEvents(tx: Tx): Promise<void> {
   await tx.query({ text: HIDE });
 }
@@ -65,7 +66,8 @@ export async function eventTable(db: Database): Promise<string> {
 const DELETE_HIDDEN = `
 drop view events.event;
 drop function events.no_events;
-truncate events.moved_event, events.rollup, events.row_group;
+truncate events.moved_event, events.rollup;
+delete from events.row_group where opensearch_index is null;
 alter table events.moved_event rename to event`;
 
 /** Deletes the hidden events and what was derived from them. The tables are then as if they had never been used. */

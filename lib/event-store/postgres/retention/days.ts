@@ -3,9 +3,9 @@ import { periodOfSize, type TimeSpan } from "#core/store/periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
+import { LOCK_GROUPS } from "../../row-groups/lock.ts";
 import { changePartitions, lockEvents, waitingLonger } from "../partitions/change.ts";
 import { attachTable, createTable, timeIsIn } from "../partitions/tables.ts";
-import { LOCK_GROUPS } from "../search/row-groups/lock.ts";
 import {
   type AttachedPart,
   dayTable,

@@ -5,11 +5,11 @@ import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 
+import { timeRangeOf } from "../../time-range.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
+import { storeStatistics } from "../search/planner/statistics.ts";
 import { type RollupFilter, rollupFilter } from "./filter.ts";
 import { hoursBetween, matchedRollups, newestHour, wholeHours } from "./matches.ts";
-import { storeStatistics } from "../search/planner/statistics.ts";
-import { timeRangeOf } from "../search/planner/time-range.ts";
 
 /** The intervals that a histogram may use. */
 export interface IntervalScale {

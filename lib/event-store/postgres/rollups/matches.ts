@@ -4,13 +4,13 @@ import { type SearchQuery } from "#core/store/search.ts";
 import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
 import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
-import { estimateRows } from "../search/planner/estimates.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
+import { timeRangeOf } from "../../time-range.ts";
+import { estimateRows } from "../search/planner/estimates.ts";
+import { type StoreStatistics } from "../search/planner/statistics.ts";
+import { requiredValue } from "../search/planner/time-blocks.ts";
 import { countedRows, type KINDS, MAX_TAIL, dailyRollups, hourlyRollups } from "./counts.ts";
 import { type RollupFilter, rollupFilter } from "./filter.ts";
-import { type StoreStatistics } from "../search/planner/statistics.ts";
-import { timeRangeOf } from "../search/planner/time-range.ts";
-import { requiredValue } from "../search/planner/time-blocks.ts";
 
 const HOUR = 3_600_000_000n;
 const DAY = 24n * HOUR;

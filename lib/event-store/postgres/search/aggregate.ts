@@ -1,4 +1,3 @@
-import { Aggregation } from "#core/aggregate/aggregation.ts";
 import { type StoredEvent } from "#core/event.ts";
 import {
   type AggregateQuery,
@@ -15,20 +14,17 @@ import { read } from "#postgres/db/read.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { type Budget, tryWithin } from "#runtime/budget.ts";
 
-import { scanInto } from "../../scan-aggregate.ts";
+import { aggregate } from "../../row-groups/aggregate/aggregate.ts";
+import { timeRangeOf } from "../../time-range.ts";
 import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
 import { estimateRows } from "./planner/estimates.ts";
 import { PAGE_INDEX_PREDICATE } from "./planner/page-index.ts";
 import { estimateEvents } from "./planner/plan.ts";
 import { storeStatistics } from "./planner/statistics.ts";
-import { timeRangeOf } from "./planner/time-range.ts";
-import { aggregateGroups } from "./row-groups/aggregate/aggregate.ts";
-import { estimateSaving, fewMatchesAmong, MATCH_COSTS } from "./row-groups/matches/costs.ts";
-import { exportEvents } from "./search.ts";
+import { estimateSaving, fewMatchesAmong, MATCH_COSTS } from "./row-groups/costs.ts";
+import { createGroupSource } from "./row-groups/source.ts";
 import { selectAll } from "./sql.ts";
 
-/** An attempt fails if an erasure replaces a group at the wrong moment, and another is much quicker than a scan. */
-const GROUP_ATTEMPTS = 2;
 /** An estimate below this share of the events may be only the planner's guess for a value without statistics. */
 const MIN_KNOWN_SHARE = 1 / 400;
 /** If the index takes longer than this to find a few matches, a scan would be slow too. */
@@ -41,15 +37,8 @@ export async function* aggregateEvents(
   budget: Budget | undefined,
   signal?: AbortSignal,
 ): AsyncGenerator<AggregateStep> {
-  const { filter, now, plan } = query;
-  for (let left = (await areGroupsFaster(db, query, signal)) ? GROUP_ATTEMPTS : 0; left > 0; left -= 1) {
-    const aggregation = yield* aggregateGroups(db, query, budget, signal);
-    if (aggregation !== undefined) return yield { aggregation };
-  }
-  const aggregation = new Aggregation(plan);
-  const batches = exportEvents(db, { filter, now, order: "time desc", after: undefined }, budget, signal);
-  yield* scanInto(aggregation, batches, signal);
-  yield { aggregation };
+  const method = (await areGroupsFaster(db, query, signal)) ? "groups" : "scan";
+  yield* aggregate(createGroupSource(db, query, { budget, signal }), query, method, signal);
 }
 
 /** Whether reading the groups of the query's time range should be faster than scanning its matches. */

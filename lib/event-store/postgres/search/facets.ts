@@ -6,15 +6,15 @@ import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 
-import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
-import { estimateSaving, MATCH_COSTS } from "./row-groups/matches/costs.ts";
+import { matchedRollups, rollupFilterIfFaster, type RollupQuery } from "../rollups/matches.ts";
+import { compileCount } from "./count.ts";
+import { estimateEvents } from "./planner/plan.ts";
+import { type StoreStatistics, storeStatistics } from "./planner/statistics.ts";
+import { estimateSaving, MATCH_COSTS } from "./row-groups/costs.ts";
 import { type FacetQuery, facetsInGroups, type GroupFacet } from "./row-groups/summaries/facets.ts";
 import { areGroupsFaster, SummaryTimeoutError } from "./row-groups/summaries/summarize.ts";
-import { matchedRollups, rollupFilterIfFaster, type RollupQuery } from "../rollups/matches.ts";
-import { estimateEvents } from "./planner/plan.ts";
 import { selectAll, selectNewest } from "./sql.ts";
-import { type StoreStatistics, storeStatistics } from "./planner/statistics.ts";
 
 /**
  * Returns each field's most frequent values among the matches, ignoring the filter's conditions on that field alone

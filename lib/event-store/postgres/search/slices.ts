@@ -7,10 +7,10 @@ import { read } from "#postgres/db/read.ts";
 import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Budget, tryWithin, WHOLE_QUERY_SHARE } from "#runtime/budget.ts";
 
+import { between, type TimeRange } from "../../time-range.ts";
 import { estimateRows } from "./planner/estimates.ts";
 import { type PageQuery, rangeOf } from "./planner/plan.ts";
 import { type StoreStatistics, storeStatistics } from "./planner/statistics.ts";
-import { between, type TimeRange } from "./planner/time-range.ts";
 import { advanceBy } from "./planner/timeline.ts";
 import { selectNth, selectNthVisible } from "./sql.ts";
 

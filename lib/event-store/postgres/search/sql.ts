@@ -8,6 +8,7 @@ import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
 import { createParameters, type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { compileFilter } from "#postgres/filter/compile.ts";
+import { bindRange, isWithin, spanOf, timeRangeOf } from "../../time-range.ts";
 import { PAGE_INDEX_PREDICATE, compilePageIndexConditions } from "./planner/page-index.ts";
 import {
   estimateEvents,
@@ -18,10 +19,9 @@ import {
   planSearch,
   rangeOf,
 } from "./planner/plan.ts";
+import { compileCheck, requiredTerms } from "./planner/required-terms.ts";
 import { IS_SKEWED } from "./planner/skew.ts";
 import { type StoreStatistics } from "./planner/statistics.ts";
-import { bindRange, isWithin, spanOf, timeRangeOf } from "./planner/time-range.ts";
-import { compileCheck, requiredTerms } from "./planner/required-terms.ts";
 import {
   isPrefiltered,
   candidatesOf,

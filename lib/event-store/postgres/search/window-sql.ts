@@ -1,17 +1,17 @@
 import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
+import { bindBounds, bindRange, isWithin, occursWithin, spanOf } from "../../time-range.ts";
 import { compileLogRange } from "./planner/log-range.ts";
 import { type IndexLookup, MAX_SORTED, type SearchPlan } from "./planner/plan.ts";
-import { type Window } from "./planner/windows.ts";
 import {
   isPrefilterSelective,
   compilePrefilter,
   passesPrefilter,
   type Prefilter,
 } from "./planner/prefilter.ts";
-import { bindBounds, bindRange, isWithin, occursWithin, spanOf } from "./planner/time-range.ts";
 import { compileTermLookup } from "./planner/required-terms.ts";
 import { bindBlocks, IN_BLOCKS, JOIN_KEYS, withoutShardTerm, wholeDays } from "./planner/time-blocks.ts";
+import { type Window } from "./planner/windows.ts";
 
 /** Consecutive windows that use the same scan. */
 export type Run = [Window, ...Window[]];

@@ -3,9 +3,9 @@ import { occurredAt } from "#core/event-time.ts";
 import { type ErasedKey, fullKeyOf } from "#core/store/writer.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
+import { LOCK_GROUPS } from "../../row-groups/lock.ts";
 import { fetchSummaries } from "../fetch.ts";
 import { removeSeverities } from "../rollups/remove-severities.ts";
-import { LOCK_GROUPS } from "../search/row-groups/lock.ts";
 import { regroupTimes } from "../search/row-groups/regroup.ts";
 import { encodeColumns, REPLACE_EVENTS } from "./event-columns.ts";
 

@@ -279,6 +279,14 @@ COMMENT ON COLUMN events.log_floor.next_offset IS 'The offset after the last rem
 COMMENT ON COLUMN events.log_floor.receive_time IS 'When the last removed event was accepted.';
 COMMENT ON COLUMN events.log_floor.log_since IS 'The checkpoint''s log_since when this row was written. The row is ignored if they differ.';
 
+CREATE TABLE events.opensearch_grouping (
+    is_only boolean DEFAULT true NOT NULL,
+    version uuid DEFAULT gen_random_uuid() NOT NULL,
+    CONSTRAINT opensearch_grouping_is_only_check CHECK (is_only)
+);
+COMMENT ON TABLE events.opensearch_grouping IS 'Has one row once the events in OpenSearch have row groups, apart from their stale times.';
+COMMENT ON COLUMN events.opensearch_grouping.version IS 'Changes when an erasure meets a document that is not committed. A worker that read the document earlier then inserts no group.';
+
 CREATE TABLE events.opensearch_index (
     id integer NOT NULL,
     name text NOT NULL COLLATE pg_catalog."C",
@@ -329,6 +337,28 @@ COMMENT ON TABLE events.opensearch_offsets IS 'What each partition has committed
 COMMENT ON COLUMN events.opensearch_offsets.committed_at IS 'The time of the last commit. When it changes, readers refresh the index.';
 COMMENT ON COLUMN events.opensearch_offsets.offsets IS 'From the first offset to the last. Those in between can be in other indices.';
 COMMENT ON COLUMN events.opensearch_offsets.events IS 'How many documents the commits have added to the index. Weir 0.11 and earlier, a move and a reread do not count theirs.';
+
+CREATE TABLE events.opensearch_stale_time (
+    id bigint NOT NULL,
+    marked_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
+    log bigint,
+    "offset" bigint,
+    partition integer,
+    topic text COLLATE pg_catalog."C",
+    times int8multirange NOT NULL
+);
+COMMENT ON TABLE events.opensearch_stale_time IS 'The event times at which the row groups may differ from the documents. Queries read the documents, until a worker has rebuilt the groups.';
+COMMENT ON COLUMN events.opensearch_stale_time."offset" IS 'With topic, partition and log: a document at these times that is not committed. The rebuild waits until storing has passed it.';
+COMMENT ON COLUMN events.opensearch_stale_time.times IS 'In milliseconds since 1970.';
+
+ALTER TABLE events.opensearch_stale_time ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
+    SEQUENCE NAME events.opensearch_stale_time_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
 
 CREATE TABLE events.opensearch_store (
     is_only boolean DEFAULT true NOT NULL,
@@ -416,8 +446,14 @@ CREATE TABLE events.row_group (
     short_part integer,
     list_names text[] COLLATE pg_catalog."C",
     list_ends integer[],
-    list_columns bytea
-);
+    list_columns bytea,
+    opensearch_index integer,
+    payload_bytes bigint,
+    is_compressed boolean DEFAULT false NOT NULL,
+    is_small boolean DEFAULT false NOT NULL,
+    replaced_at timestamp with time zone
+)
+WITH (autovacuum_vacuum_scale_factor='0.01', toast.autovacuum_vacuum_scale_factor='0.01');
 ALTER TABLE ONLY events.row_group ALTER COLUMN times SET STORAGE EXTERNAL;
 ALTER TABLE ONLY events.row_group ALTER COLUMN severities SET STORAGE EXTERNAL;
 ALTER TABLE ONLY events.row_group ALTER COLUMN types SET STORAGE EXTERNAL;
@@ -438,11 +474,16 @@ COMMENT ON COLUMN events.row_group.types IS 'Null if an event''s value is too lo
 COMMENT ON COLUMN events.row_group.term_events IS 'For each term, the indexes of the events that have it, as two bytes each.';
 COMMENT ON COLUMN events.row_group.payload_names IS 'The name of each column in payload_columns: a payload path, or something else that aggregations need.';
 COMMENT ON COLUMN events.row_group.payload_ends IS 'Where each column ends in payload_columns. Null if an earlier version built the group, which a worker then replaces.';
-COMMENT ON COLUMN events.row_group.payload_columns IS 'The values in the events'' payloads, path by path. It is not compressed, so that one column can be read alone.';
+COMMENT ON COLUMN events.row_group.payload_columns IS 'The values in the events'' payloads, path by path. It is not compressed as a whole, so that one column can be read alone.';
 COMMENT ON COLUMN events.row_group.short_part IS 'The short part that has all of its events, so that the group can expire with them. Null if none of them is in a short part.';
 COMMENT ON COLUMN events.row_group.list_names IS 'The name of each column in list_columns: a payload path through an array, or the name that stands in for all other such paths.';
 COMMENT ON COLUMN events.row_group.list_ends IS 'Where each column ends in list_columns. Null if an earlier version built the group, which a worker then replaces.';
-COMMENT ON COLUMN events.row_group.list_columns IS 'The values in the arrays of the events'' payloads, path by path. It is not compressed, so that one column can be read alone.';
+COMMENT ON COLUMN events.row_group.list_columns IS 'The values in the arrays of the events'' payloads, path by path. It is not compressed as a whole, so that one column can be read alone.';
+COMMENT ON COLUMN events.row_group.opensearch_index IS 'The id of the index that has all of its events. Null if PostgreSQL has them.';
+COMMENT ON COLUMN events.row_group.payload_bytes IS 'The size of the events'' payloads, if OpenSearch has them. An erasure lowers it.';
+COMMENT ON COLUMN events.row_group.is_compressed IS 'Whether each attribute, payload column and list column is compressed by itself, with Zstandard.';
+COMMENT ON COLUMN events.row_group.is_small IS 'Whether a worker is to join it with other small groups of its index and day.';
+COMMENT ON COLUMN events.row_group.replaced_at IS 'When it was joined into a larger group. It stays a little longer, for the queries that have listed it.';
 
 CREATE TABLE events.short_cleanup (
     day timestamp with time zone NOT NULL
@@ -478,6 +519,9 @@ ALTER TABLE ONLY events.event_default
 ALTER TABLE ONLY events.log_floor
     ADD CONSTRAINT log_floor_pkey PRIMARY KEY (topic, partition);
 
+ALTER TABLE ONLY events.opensearch_grouping
+    ADD CONSTRAINT opensearch_grouping_pkey PRIMARY KEY (is_only);
+
 ALTER TABLE ONLY events.opensearch_index
     ADD CONSTRAINT opensearch_index_days EXCLUDE USING gist (days WITH &&);
 
@@ -489,6 +533,9 @@ ALTER TABLE ONLY events.opensearch_move
 
 ALTER TABLE ONLY events.opensearch_offsets
     ADD CONSTRAINT opensearch_offsets_pkey PRIMARY KEY (index_name, topic, partition, log);
+
+ALTER TABLE ONLY events.opensearch_stale_time
+    ADD CONSTRAINT opensearch_stale_time_pkey PRIMARY KEY (id);
 
 ALTER TABLE ONLY events.opensearch_store
     ADD CONSTRAINT opensearch_store_pkey PRIMARY KEY (is_only);
@@ -558,10 +605,12 @@ COMMENT ON INDEX events.event_receive_idx IS 'Finds whether a table partition ha
 
 CREATE INDEX event_default_timezone_timezone1_idx ON events.event_default USING brin (((receive_time AT TIME ZONE 'UTC'::text)), ((stored_at AT TIME ZONE 'UTC'::text))) WITH (autosummarize='on');
 COMMENT ON INDEX events.log_floor_pkey IS 'Finds how far retention has removed the events of a partition.';
+COMMENT ON INDEX events.opensearch_grouping_pkey IS 'Allows only one row.';
 COMMENT ON INDEX events.opensearch_index_days IS 'Rejects an OpenSearch index whose days overlap those of another.';
 COMMENT ON INDEX events.opensearch_index_pkey IS 'Finds an OpenSearch index by name.';
 COMMENT ON INDEX events.opensearch_move_pkey IS 'Allows only one row.';
 COMMENT ON INDEX events.opensearch_offsets_pkey IS 'Finds the rows that a batch extends, and the rows of the indices that a search reads.';
+COMMENT ON INDEX events.opensearch_stale_time_pkey IS 'Deletes the rows that a rebuild has taken.';
 COMMENT ON INDEX events.opensearch_store_pkey IS 'Allows only one row.';
 COMMENT ON INDEX events.rollup_day_pkey IS 'Finds the count to increment, and reads the counts of one value for a range of days.';
 
@@ -576,6 +625,15 @@ COMMENT ON INDEX events.rollup_pkey IS 'Finds the count to increment, and reads 
 CREATE INDEX row_group_day_idx ON events.row_group USING btree (day);
 COMMENT ON INDEX events.row_group_day_idx IS 'Finds the row groups of a range of days, for searches, erasures and retention.';
 COMMENT ON INDEX events.row_group_pkey IS 'Loads row groups by id.';
+
+CREATE INDEX row_group_replaced_idx ON events.row_group USING btree (replaced_at) WHERE (replaced_at IS NOT NULL);
+COMMENT ON INDEX events.row_group_replaced_idx IS 'Finds the joined groups to delete.';
+
+CREATE INDEX row_group_small_idx ON events.row_group USING btree (opensearch_index, day) WHERE is_small;
+COMMENT ON INDEX events.row_group_small_idx IS 'Finds the small groups to join.';
+
+CREATE INDEX row_group_totals_idx ON events.row_group USING btree (opensearch_index, day) INCLUDE (events, payload_bytes) WHERE ((opensearch_index IS NOT NULL) AND (replaced_at IS NULL));
+COMMENT ON INDEX events.row_group_totals_idx IS 'Adds up the groups of each OpenSearch index and day, to compare them with the documents.';
 
 CREATE INDEX row_group_unfinished_idx ON events.row_group USING btree (day) WHERE (payload_ends IS NULL);
 COMMENT ON INDEX events.row_group_unfinished_idx IS 'Lets Weir 0.14 find the newest row groups without payload columns, to rebuild them.';

@@ -1,8 +1,9 @@
 import { type SearchQuery } from "#core/store/search.ts";
-import { type ColumnName } from "#event-store/postgres/search/row-groups/group.ts";
 import { MAX_UNGROUPED_OFFSETS } from "#event-store/postgres/search/row-groups/list.ts";
-import { partsOfFilter, readMatches } from "#event-store/postgres/search/row-groups/matches/matches.ts";
+import { createGroupSource } from "#event-store/postgres/search/row-groups/source.ts";
 import { type Counts, Tally } from "#event-store/postgres/search/row-groups/summaries/tally.ts";
+import { type ColumnName } from "#event-store/row-groups/group.ts";
+import { partsOfFilter, readMatches } from "#event-store/row-groups/matches/matches.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
 /** The number of matches, and of each field's values among them. Undefined unless the columns alone answer for every event. */
@@ -14,7 +15,8 @@ export async function countInColumns(
   if (partsOfFilter(query) === undefined) return undefined;
   const tallies = fields.map(() => new Tally());
   let total = 0;
-  const steps = readMatches(db, { ...query, parts: fields, maxUngrouped: MAX_UNGROUPED_OFFSETS }, undefined);
+  const source = createGroupSource(db, query, { maxUngrouped: MAX_UNGROUPED_OFFSETS });
+  const steps = readMatches(source, { ...query, parts: fields }, undefined);
   for await (const step of steps) {
     if (step.kind !== "rows") return undefined;
     for (const { group, rows } of step.matches) {

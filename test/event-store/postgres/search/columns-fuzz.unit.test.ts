@@ -12,8 +12,8 @@ import {
   encodeColumn,
   findRows,
   MAX_EVENTS,
-} from "#event-store/postgres/search/row-groups/columns.ts";
-import { Dictionary } from "#event-store/postgres/search/row-groups/dictionary.ts";
+} from "#event-store/row-groups/columns.ts";
+import { Dictionary } from "#event-store/row-groups/dictionary.ts";
 import {
   type Cell,
   type Cells,
@@ -22,13 +22,13 @@ import {
   PayloadColumn,
   pickCells,
   UNKNOWN,
-} from "#event-store/postgres/search/row-groups/payloads/column.ts";
+} from "#event-store/row-groups/payloads/column.ts";
 import {
   encodeList,
   MAX_EVENT_ELEMENTS,
   PayloadList,
   pickList,
-} from "#event-store/postgres/search/row-groups/payloads/list-column.ts";
+} from "#event-store/row-groups/payloads/list-column.ts";
 
 import { NUMBERS, STRINGS } from "../../../support/awkward-values.ts";
 import { createRandom, type Random } from "../../../support/random.ts";

@@ -5,10 +5,10 @@ import { expect, test } from "vitest";
 
 import { fingerprintsOf } from "#core/aggregate/values/fingerprint.ts";
 import { decimalOf } from "#core/filter/decimal.ts";
-import { GroupCache } from "#event-store/postgres/search/row-groups/cache.ts";
-import { bytesOf, createColumn, encodeColumn } from "#event-store/postgres/search/row-groups/columns.ts";
-import { type Part } from "#event-store/postgres/search/row-groups/group.ts";
-import { type Cell, encodeCells, UNKNOWN } from "#event-store/postgres/search/row-groups/payloads/column.ts";
+import { GroupCache } from "#event-store/row-groups/cache.ts";
+import { bytesOf, createColumn, encodeColumn } from "#event-store/row-groups/columns.ts";
+import { type Part } from "#event-store/row-groups/group.ts";
+import { type Cell, encodeCells, UNKNOWN } from "#event-store/row-groups/payloads/column.ts";
 
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc") as () => void;

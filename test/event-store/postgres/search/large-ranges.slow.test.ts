@@ -8,10 +8,11 @@ import { filterOf } from "#core/testing/event-sketch.ts";
 import { aggregateEvents } from "#event-store/postgres/search/aggregate.ts";
 import { facetEvents } from "#event-store/postgres/search/facets.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
-import { cacheOf } from "#event-store/postgres/search/row-groups/cache.ts";
 import { listGroups } from "#event-store/postgres/search/row-groups/list.ts";
-import { loadGroups } from "#event-store/postgres/search/row-groups/load.ts";
+import { createGroupSource } from "#event-store/postgres/search/row-groups/source.ts";
 import { countEvents, histogramEvents } from "#event-store/postgres/search/summaries.ts";
+import { cacheOf } from "#event-store/row-groups/cache.ts";
+import { loadGroups } from "#event-store/row-groups/load.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
 
 import { type EventSketch, openDatabase, useDatabase } from "../../../support/postgres/fixture.ts";
@@ -201,7 +202,13 @@ test("an evicted group is emptied, but not while a query is using it", async () 
   await using db = openDatabase(suite.url);
   const range = { from: NOW - DAY_MS, before: NOW };
   const { groups } = (await listGroups(db, { range, maxUngrouped: UNGROUPED_EVENTS }, undefined))!;
-  const load = () => loadGroups(db, groups, () => ({ parts: ["type"], times: "exact" }), undefined);
+  const load = () =>
+    loadGroups(
+      createGroupSource(db, { filter: undefined, now: 0 }),
+      groups,
+      () => ({ parts: ["type"], times: "exact" }),
+      undefined,
+    );
   const [first, second] = [load(), load()];
   const [{ group }] = (await first.next()).value;
   const { codes } = group.columns.get("type");

@@ -2,32 +2,41 @@ import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 
 import { Aggregation } from "#core/aggregate/aggregation.ts";
-import { withArrayConditions } from "#core/aggregate/array-conditions.ts";
 import { MAX_ELEMENTS } from "#core/aggregate/columns.ts";
 import { TIME_UNITS } from "#core/aggregate/names.ts";
-import { type AggregateRequest, planAggregation } from "#core/aggregate/query.ts";
-import { describeGroup, type Totals } from "#core/aggregate/result.ts";
-import { sortedGroups, summaryOf, totalsOfAll } from "#core/testing/aggregation.ts";
+import { type Totals } from "#core/aggregate/result.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { restrictFilter } from "#core/filter/restrict.ts";
 import { type AggregateQuery } from "#core/store/search.ts";
-import { ALL_EVENTS, limitedToViewer, type Visibility } from "#core/tenants/visibility.ts";
+import { limitedToViewer } from "#core/tenants/visibility.ts";
+import { summaryOf, totalsOfAll } from "#core/testing/aggregation.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { createRollUp } from "#event-store/postgres/maintenance/roll-up.ts";
-import { aggregateGroups } from "#event-store/postgres/search/row-groups/aggregate/aggregate.ts";
-import { groupRows, STEP_BYTES } from "#event-store/postgres/search/row-groups/build.ts";
-import { cacheOf } from "#event-store/postgres/search/row-groups/cache.ts";
+import { backfillPayloads } from "#event-store/postgres/search/row-groups/backfill.ts";
+import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { listGroups } from "#event-store/postgres/search/row-groups/list.ts";
-import { loadGroups } from "#event-store/postgres/search/row-groups/load.ts";
 import { mergeSmallGroups } from "#event-store/postgres/search/row-groups/merge.ts";
-import { backfillPayloads } from "#event-store/postgres/search/row-groups/payloads/backfill.ts";
-import { MAX_EVENT_ELEMENTS } from "#event-store/postgres/search/row-groups/payloads/list-column.ts";
+import { createGroupSource } from "#event-store/postgres/search/row-groups/source.ts";
 import { exportEvents } from "#event-store/postgres/search/search.ts";
+import { aggregateGroups } from "#event-store/row-groups/aggregate/aggregate.ts";
+import { cacheOf } from "#event-store/row-groups/cache.ts";
+import { STEP_BYTES } from "#event-store/row-groups/collect.ts";
+import { loadGroups } from "#event-store/row-groups/load.ts";
+import { MAX_EVENT_ELEMENTS } from "#event-store/row-groups/payloads/list-column.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { erase } from "../../../support/event-store/fixture.ts";
+import {
+  ACME,
+  at,
+  awkwardEvents,
+  DAY_MS,
+  NOW,
+  QUESTIONS,
+  queryOf,
+  resultOf,
+} from "../../../support/event-store/statistics-cases.ts";
 import { silentLogger as log } from "../../../support/logger.ts";
 import { expire } from "../../../support/persist.ts";
 import { type EventSketch, openDatabase } from "../../../support/postgres/fixture.ts";
@@ -38,10 +47,6 @@ import { createRandom } from "../../../support/random.ts";
 import { claim, fill, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
 import { countInColumns } from "./column-counts.ts";
 import { aggregateInSql, type SqlRequest, type SqlTotals } from "./plain-sql.ts";
-
-const DAY_MS = 86_400_000;
-const NOW = Math.floor(Date.now() / DAY_MS) * DAY_MS;
-const ACME = { tenant: "acme", publicTypes: new Set(["paid"]) };
 
 /** Stores events in one partition, after those that are there, and returns them. */
 async function append(
@@ -58,7 +63,6 @@ async function append(
   return events;
 }
 
-const at = (millis: number): string => new Date(NOW + millis).toISOString();
 const json = (value: unknown) => ({ data: Buffer.from(JSON.stringify(value)) });
 
 async function groupAll(db: Database): Promise<void> {
@@ -86,28 +90,10 @@ async function select<T>(db: Database, text: string): Promise<T[]> {
   return (await db.pool.query<[T]>({ text, rowMode: "array" })).rows.map(([value]) => value);
 }
 
-function queryOf(
-  text: string,
-  request: AggregateRequest,
-  visibility: Visibility = ALL_EVENTS,
-): AggregateQuery {
-  const requested = planAggregation(request);
-  const plan = requested.ok ? withArrayConditions(requested.value, filterOf(text), NOW) : requested;
-  if (!plan.ok) throw new Error(plan.violations[0].description);
-  return { filter: restrictFilter(filterOf(text), visibility), now: NOW, visibility, plan: plan.value };
-}
-
-function resultOf(aggregation: Aggregation) {
-  return sortedGroups(aggregation).map((group) => ({
-    ...describeGroup(aggregation, group),
-    latest: aggregation.plan.latest && aggregation.groups.latestOf(group),
-  }));
-}
-
 /** Aggregates from the columns, expects what a scan gives, and says how many events were read whole. */
 async function compare(db: Database, query: AggregateQuery) {
   using addEvent = vi.spyOn(Aggregation.prototype, "addEvent");
-  const steps = aggregateGroups(db, query, undefined);
+  const steps = aggregateGroups(createGroupSource(db, query), query);
   let step = await steps.next();
   while (!step.done) step = await steps.next();
   const [aggregation, scanned] = [step.value!, addEvent.mock.calls.length];
@@ -151,152 +137,6 @@ async function compareWithSql(db: Database, text: string, question: SqlRequest):
   return percentileError;
 }
 
-const VALUES =
-  String.raw`0 -0 7 -3 1.25 1e2 1E-9 1e-12 0.1 0.30000000000000004 999999999999999 1000000000000000 9007199254740993
-  12345678901234567891.5 1e100 -1e-100 1.50 "19.90" "-0" "007" "1e3" "12345678901234567891" "n/a" "" "\u0000" "\ud800" "😀" "{…}"
-  null true false [] [1,2] {} {"v":1} "${"long".repeat(20)}" ${"9".repeat(70)}`.split(/\s+/);
-const NUMBERS = {
-  cents: (n: number) => String((n - 300) / 100),
-  wide: (n: number) => String(n % 2 === 0 ? -999_999_999_999_000 - n : 999_999_999_999_000 + n),
-  tiny: (n: number) => (n % 9 === 0 ? "null" : n % 7 === 0 ? "1e-9" : String(n * 1_001)),
-  same: () => "5",
-  // A 32-bit float holds only some of these.
-  odd: (n: number) => String(2 ** 24 - 900 + n),
-};
-
-/** How much later than its time an event is received. Beyond a minute, it counts as skewed. */
-const SKEWS = [1, 60_000, 60_001, 216_000, DAY_MS].flatMap((millis) => [millis, -millis]);
-/** Events have this time, and are received at it. */
-const BOUND = at(-36 * 3_600_000);
-
-function awkwardEvents(seed: number, day?: number): (index: number) => Partial<EventSketch> {
-  const random = createRandom(seed);
-  const below = (limit: number): number => random.below(limit);
-  const value = (): string => VALUES[below(VALUES.length)]!;
-  const payloads = [
-    () => ({ data: undefined }),
-    () => ({ data: Buffer.from(value()) }),
-    () => ({ data: Buffer.from('{"v": 1') }),
-    () => ({ data: Buffer.from('{"v": 1}'), datacontenttype: "text/plain" }),
-    () => ({ data: Buffer.from("v=2.5&k=c1"), datacontenttype: "application/x-www-form-urlencoded" }),
-    () => ({
-      data: Buffer.from(`\ufeff{"v": 1, "v": ${value()}, "__proto__": {"v": 3}, "a.b": 4, "rare": 1}`),
-    }),
-  ];
-  // The arrays have a generator of their own, which leaves the other values of a seed as they are.
-  const inArrays = createRandom(seed + 1_000);
-  const line = (): string => {
-    if (inArrays.chance(0.1)) return inArrays.pick(VALUES);
-    const members = [
-      `"sku": ${inArrays.pick(['"a"', '"b"', '"c"', "7", '"7"', "null", "{}"])}`,
-      `"n": ${NUMBERS.cents(inArrays.below(1_000))}`,
-      `"v": ${inArrays.pick(VALUES)}`,
-      `"parts": ${arrayOf(() => `{"n": ${NUMBERS.tiny(inArrays.below(20))}}`)}`,
-    ];
-    return `{${members.filter(() => inArrays.chance(0.85)).join(",")}}`;
-  };
-  const arrayOf = (element: () => string): string =>
-    `[${Array.from({ length: inArrays.below(5) }, element).join(",")}]`;
-  const usual = () => {
-    const numbers = Object.entries(NUMBERS).map(([name, make]) => `"${name}": ${make(below(1_000))}`);
-    const members = [...numbers, `"v": ${value()}`, `"k": "c${below(4)}"`, `"a": {"b": ${value()}}`];
-    return {
-      data: Buffer.from(
-        `{${[...members.filter(() => below(8) > 0), `"lines": ${arrayOf(line)}`].join(",")}}`,
-      ),
-    };
-  };
-  return () => {
-    // Many events share a time, and some differ only in microseconds.
-    const millis = (day ?? -1 - below(3)) * DAY_MS + below(400) * 216_000;
-    return {
-      type: ["paid", "sent"][below(2)]!,
-      subject: below(3) === 0 ? undefined : `s${below(3)}`,
-      time: at(millis).replace("Z", `00${below(2)}Z`),
-      acceptTime: NOW + millis + (below(4) === 0 ? SKEWS[below(SKEWS.length)]! : 0),
-      extensions: new Map([
-        ["n", ["1", "2.5", "x"][below(3)]!],
-        ["severitynumber", String(below(25))],
-        ["tenant", below(4) === 0 ? "other" : "acme"],
-      ]),
-      ...(payloads[below(40)] ?? usual)(),
-    };
-  };
-}
-
-const QUESTIONS: readonly Parameters<typeof queryOf>[] = [
-  [
-    "",
-    {
-      groupBy: ["data.v"],
-      sum: "data.cents",
-      min: "data.wide",
-      max: "data.tiny",
-      avg: "data.same",
-      latest: true,
-    },
-  ],
-  [
-    "data.cents > 0.5 OR NOT data.k = c1",
-    { groupBy: ["data.tiny", "severity"], sum: "data.a.b", max: "ext.n" },
-  ],
-  [
-    "time >= now-30h time < now-5h",
-    { groupBy: ["hour", "subject"], sum: "data.v", timeZone: "Asia/Kathmandu" },
-  ],
-  [
-    "data.a.b:* number(data.v) >= 1",
-    { groupBy: ["data.a", "ext.n"], sum: "data.__proto__.v", min: 'data."a.b"' },
-  ],
-  ["data.cents <= -0.015", { groupBy: ["5m", "day"], sum: "data.cents", timeZone: "Asia/Kathmandu" }],
-  ["data.tiny >= 1e-9 data.wide < 0", { groupBy: ["hour", "data.lines[*].sku"] }],
-  ["", { groupBy: ["data.k", "day"], sum: "data.rare", max: "data.none", latest: true }, ACME],
-  ["", { groupBy: ["15m"], percentileOf: "ext.n", distinct: "ext.tenant", orderBy: "p95", limit: 9 }],
-  ["", { groupBy: ["week"], percentileOf: "data.a.b", distinct: "data.a.b", latest: true }, ACME],
-  ["", { groupBy: ["data.cents"], sum: "data.odd", max: "data.odd" }],
-  ["", { groupBy: ["source"], sum: "data.wide" }, { within: ACME, only: filterOf("NOT data.k = c2")! }],
-  ["", { groupBy: ["data.k"], sum: "data.cents" }, limitedToViewer(["pa*"], filterOf("NOT subject = s1")!)],
-  [`receive_time < "${BOUND}"`, { groupBy: ["hour"], sum: "data.cents", latest: true }],
-  ["receive_time >= now-2d receive_time <= now-1d time < now-20h", { sum: "data.v" }, ACME],
-  [`NOT receive_time > "${BOUND}" OR data.k = c1`, { groupBy: ["subject"], sum: "data.tiny" }],
-  ["", { groupBy: ["data.k"], sum: "data.lines[*].n", latest: true }],
-  ["data.lines[*].parts[*].n:*", { groupBy: ["data.k"], max: "data.lines[*].parts[*].n" }],
-  [
-    "data.lines[*].v:*",
-    { sum: "data.lines[*].v", percentileOf: "data.lines[*].v", distinct: "data.lines[*].v" },
-  ],
-  [
-    "data.lines[*].sku = a OR NOT data.lines[*].parts[*].n = null",
-    { groupBy: ["data.k"], sum: "data.cents" },
-  ],
-  ["", { sum: "data.lines[*].v", min: "data[*]", percentileOf: "data.v[*]", distinct: "data.lines[*].sku" }],
-  ["", { groupBy: ["data.lines[*].sku"], sum: "data.lines[*].n", distinct: "data.lines[*].v" }, ACME],
-  [
-    "data.lines[*].sku IN (a, 7) OR data.lines[*].n > 1",
-    {
-      groupBy: ["day", "data.lines[*].sku", "subject"],
-      avg: "data.lines[*].v",
-      percentileOf: "data.lines[*].n",
-    },
-  ],
-  [
-    "data.lines[*].v = null OR data.lines[*] = 7 OR data.lines[*].none:*",
-    { groupBy: ["data.lines[*].n", "data.lines[*]"], max: "data.lines[*].none" },
-  ],
-  ["NOT data.v:*", { groupBy: ["data.lines[*].none", "data.k"], sum: "data.lines[*].n" }],
-  ["data.lines[*].parts:*", { groupBy: ["data.lines[*].none"] }],
-  ["", { groupBy: ["data.lines[*].parts[*].n"] }],
-  ["data.lines[*].parts[*].n > 5000", { groupBy: ["data.lines[*].parts[*].n"] }],
-  [
-    'number(data.lines[*].v) > 1 NOT data.k = c1 (data.lines[*].sku = "b*" OR data.lines[*].n < 0)',
-    { groupBy: ["data.k", "data.lines[*].sku"], sum: "data.lines[*].v", distinct: "data.lines[*].n" },
-  ],
-  [
-    "data.lines[*].n > 0 data.lines[*].n < 3",
-    { groupBy: ["data.lines[*].sku"], sum: "data.lines[*].n" },
-    limitedToViewer(["pa*"], filterOf("data.lines[*].sku = a")!),
-  ],
-];
 const RANKS = [50, 0, 100, 25, 99.9, 12.5];
 const SQL_QUESTIONS: readonly (readonly [filter: string, request: Omit<SqlRequest, "percentiles">])[] = [
   ["", { groupBy: ["type"], percentileOf: "data.v", distinct: "data.v", orderBy: "key" }],
@@ -459,7 +299,8 @@ test("a viewer's aggregation scans nothing, unless its types may be those of Wei
   await groupAll(db);
   const viewerOf = (...types: string[]) => limitedToViewer(types, filterOf("subject = s1")!);
   expect(await scannedFor(db, "", SUM, viewerOf("pa*", "weird"))).toBe(0);
-  const steps = aggregateGroups(db, queryOf("", SUM, viewerOf("paid", "we*")), undefined);
+  const ofViewer = queryOf("", SUM, viewerOf("paid", "we*"));
+  const steps = aggregateGroups(createGroupSource(db, ofViewer), ofViewer);
   expect(await steps.next()).toEqual({ done: true, value: undefined });
 });
 
@@ -522,7 +363,12 @@ test("an ungrouped event that is erased after it was listed does not mix two sta
   const range = { from: -Infinity, before: Infinity };
   const { groups } = (await listGroups(db, { range, maxUngrouped: 10 }, undefined))!;
   await erase({ db, store: createEventStore(db) }, [events[3]!], NOW);
-  const batches = loadGroups(db, groups, () => ({ parts: ["type"], times: "exact" }), undefined);
+  const batches = loadGroups(
+    createGroupSource(db, { filter: undefined, now: NOW }),
+    groups,
+    () => ({ parts: ["type"], times: "exact" }),
+    undefined,
+  );
   expect((await Array.fromAsync(batches)).flat().map(({ group }) => group)).toEqual([undefined]);
 });
 
@@ -788,7 +634,7 @@ test("many days are read in steps, and an erasure between them neither loses nor
   await groupAll(db);
   const query = queryOf("", { sum: "data.v" });
   const run = async (between: (step: number) => Promise<unknown> | undefined) => {
-    const steps = aggregateGroups(db, query, undefined);
+    const steps = aggregateGroups(createGroupSource(db, query), query);
     for (let step = 0; ; step += 1) {
       const next = await steps.next();
       if (next.done) return next.value && totalsOfAll(next.value);
@@ -836,6 +682,7 @@ test("a tenant's progress says nothing about where groups end", async () => {
   }));
   await groupAll(db);
   await dropColumns(db);
-  const steps = await Array.fromAsync(aggregateGroups(db, queryOf("", SUM, ACME), undefined));
+  const ofTenant = queryOf("", SUM, ACME);
+  const steps = await Array.fromAsync(aggregateGroups(createGroupSource(db, ofTenant), ofTenant));
   expect(new Set(steps.map((step) => JSON.stringify(step)))).toEqual(new Set(['{"count":0}']));
 });

@@ -5,15 +5,15 @@ import { toErased } from "#core/erasures/erased.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
-import { filterOf } from "#core/testing/event-sketch.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
-import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
+import { filterOf } from "#core/testing/event-sketch.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
+import { type ColumnName } from "#event-store/row-groups/group.ts";
+import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { type ColumnName } from "#event-store/postgres/search/row-groups/group.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
 import { filters, storedEvents } from "../../../support/event-store/filter-cases.ts";

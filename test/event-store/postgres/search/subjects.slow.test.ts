@@ -3,19 +3,19 @@ import type pg from "pg";
 import { beforeAll, expect, test } from "vitest";
 
 import { toErased } from "#core/erasures/erased.ts";
-import { filterOf } from "#core/testing/event-sketch.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { cursorOf } from "#core/store/search.ts";
 import { ALL_EVENTS, type Visibility } from "#core/tenants/visibility.ts";
+import { filterOf } from "#core/testing/event-sketch.ts";
 import { createEventStore, SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
-import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
-import { cacheOf } from "#event-store/postgres/search/row-groups/cache.ts";
-import { loadGroups } from "#event-store/postgres/search/row-groups/load.ts";
-import { narrowBySubject } from "#event-store/postgres/search/row-groups/subjects.ts";
 import { candidateTimesOf } from "#event-store/postgres/search/planner/candidate-times.ts";
 import { planSearch } from "#event-store/postgres/search/planner/plan.ts";
 import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
+import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
+import { narrowBySubject } from "#event-store/postgres/search/row-groups/subjects.ts";
 import { selectAll, selectStatement } from "#event-store/postgres/search/sql.ts";
+import { cacheOf } from "#event-store/row-groups/cache.ts";
+import { loadGroups } from "#event-store/row-groups/load.ts";
 import { createParameters } from "#postgres/db/encoding/parameters.ts";
 
 import { expire } from "../../../support/persist.ts";
@@ -65,7 +65,7 @@ test("with the times that row groups give for part of a subject, a search finds 
   );
   for (const [index, group] of groups.entries())
     for (const db of pools.slice(1 + (index % 2)))
-      await loadGroups(db, [group], () => ({ parts: ["subject"], times: "exact" }), undefined).next();
+      await loadGroups({ db }, [group], () => ({ parts: ["subject"], times: "exact" }), undefined).next();
   const seen = { matches: 0, complete: 0, withRest: 0 };
   const cases = fc.record({
     runs: fc.oneof(

@@ -1,7 +1,7 @@
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { type Filter } from "#core/filter/tree.ts";
 
-import { type TimeRange } from "./time-range.ts";
+import { type TimeRange } from "../../../time-range.ts";
 
 // No index finds part of a subject, but row groups tell at which times such events occurred (../row-groups/subjects.ts).
 // Those times are attached to the condition, so a facet that leaves out the condition leaves them out too.

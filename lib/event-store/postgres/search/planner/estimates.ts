@@ -1,6 +1,6 @@
-import { type PeriodStatistics, type StoreStatistics } from "./statistics.ts";
+import { type TimeRange } from "../../../time-range.ts";
 import { type RequiredTerms } from "./required-terms.ts";
-import { type TimeRange } from "./time-range.ts";
+import { type PeriodStatistics, type StoreStatistics } from "./statistics.ts";
 import { rowsIn } from "./timeline.ts";
 
 /** The cost of checking one candidate row, in µs. */

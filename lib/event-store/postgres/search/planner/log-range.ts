@@ -2,9 +2,9 @@ import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { type Condition, type Filter, type Operator } from "#core/filter/tree.ts";
 import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
+import { type TimeRange } from "../../../time-range.ts";
 import { estimateRows } from "./estimates.ts";
 import { type StoreStatistics } from "./statistics.ts";
-import { type TimeRange } from "./time-range.ts";
 
 /** A half-open range of integers. */
 interface Range {

@@ -2,18 +2,18 @@ import { costOf } from "#core/filter/cost.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type Cursor, type EventOrder, type OrderedQuery, type SearchQuery } from "#core/store/search.ts";
 
+import { intersect, millisOf, type TimeRange, timeRangeOf } from "../../../time-range.ts";
 import { candidateTimesOf } from "./candidate-times.ts";
 import { estimateRows, selectiveTerms } from "./estimates.ts";
 import { estimateScanned, FEW_EVENTS, logRange, type LogRange } from "./log-range.ts";
 import { pageIndexTermsOf } from "./page-index.ts";
-import { chooseWindows, type Window, type WindowQuery } from "./windows.ts";
 import { isOfSourcePrefix, type Prefilter, prefiltersOf } from "./prefilter.ts";
 import { addPrefilters } from "./prefiltered-windows.ts";
+import { checksOf, type RequiredTerms, requiredTerms } from "./required-terms.ts";
 import { isSkewedScanCheaper, unskewedRange, skewedWindows } from "./skew.ts";
 import { type StoreStatistics } from "./statistics.ts";
-import { intersect, millisOf, type TimeRange, timeRangeOf } from "./time-range.ts";
-import { checksOf, type RequiredTerms, requiredTerms } from "./required-terms.ts";
 import { blockKinds, requiredValue } from "./time-blocks.ts";
+import { chooseWindows, type Window, type WindowQuery } from "./windows.ts";
 
 // The search planner. It decides how to find a filter's matches, and ../sql.ts turns the plan into one statement. A
 // plan affects only speed: every plan returns the same events.

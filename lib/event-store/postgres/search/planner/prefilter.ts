@@ -5,9 +5,9 @@ import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { isStorable } from "#postgres/filter/values.ts";
-import { isDecidedByShape, impliedShapeCondition, UNKNOWN_SHAPE } from "./shape.ts";
-import { bindRange, isWithin, occursWithin, type TimeRange } from "./time-range.ts";
+import { bindRange, isWithin, occursWithin, type TimeRange } from "../../../time-range.ts";
 import { requiredTerms } from "./required-terms.ts";
+import { isDecidedByShape, impliedShapeCondition, UNKNOWN_SHAPE } from "./shape.ts";
 
 // Ten million events typically have a few hundred shapes (shape.ts) and about as many sources. If a condition has the
 // same result for all events with one shape or source (the key), a prefilter evaluates it on one event per key. An

@@ -1,10 +1,10 @@
+import { between, intersect, overlaps, spanOf, type TimeRange } from "../../../time-range.ts";
 import { estimateRows, frequencyOf } from "./estimates.ts";
-import { type Window } from "./windows.ts";
-import { type StoreStatistics } from "./statistics.ts";
-import { between, intersect, overlaps, spanOf, type TimeRange } from "./time-range.ts";
 import { type RequiredTerms } from "./required-terms.ts";
+import { type StoreStatistics } from "./statistics.ts";
 import { DAY, wholeDays } from "./time-blocks.ts";
 import { advanceBy } from "./timeline.ts";
+import { type Window } from "./windows.ts";
 
 /** The input of {@link addPrefilters}. */
 export interface PrefilterQuery {

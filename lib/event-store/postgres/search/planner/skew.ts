@@ -1,10 +1,10 @@
 import { type Filter } from "#core/filter/tree.ts";
 
+import { type TimeRange, timeRangeOf } from "../../../time-range.ts";
 import { estimateRows } from "./estimates.ts";
-import { type Window } from "./windows.ts";
-import { type StoreStatistics } from "./statistics.ts";
 import { type RequiredTerms } from "./required-terms.ts";
-import { type TimeRange, timeRangeOf } from "./time-range.ts";
+import { type StoreStatistics } from "./statistics.ts";
+import { type Window } from "./windows.ts";
 
 // An event is skewed if its time and receive_time are far apart. For all other events, a bound on one time is also a
 // bound on the other. Skewed events have their own index (event_skewed_idx, migration 0033).

@@ -3,7 +3,7 @@ import { attributeTerms } from "#core/search/terms.ts";
 import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { isStorable } from "#postgres/filter/values.ts";
-import { type TimeRange } from "./time-range.ts";
+import { type TimeRange } from "../../../time-range.ts";
 import { type RequiredTerms } from "./required-terms.ts";
 
 // Besides an event's terms, event_terms_idx holds the time blocks that the event falls in (events.blocks_of, migration

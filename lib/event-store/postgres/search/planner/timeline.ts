@@ -1,4 +1,4 @@
-import { between, type TimeRange } from "./time-range.ts";
+import { between, type TimeRange } from "../../../time-range.ts";
 
 /**
  * A period's cumulative distribution: the estimated number of rows before each time (milliseconds since 1970). Both

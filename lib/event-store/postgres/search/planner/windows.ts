@@ -1,7 +1,7 @@
+import { between, intersect, overlaps, type TimeRange } from "../../../time-range.ts";
 import { frequencyOf, postingsPerRow, POSTING_COST, rarestOf } from "./estimates.ts";
-import { type PeriodStatistics, type StoreStatistics } from "./statistics.ts";
-import { between, intersect, overlaps, type TimeRange } from "./time-range.ts";
 import { type RequiredTerms } from "./required-terms.ts";
+import { type PeriodStatistics, type StoreStatistics } from "./statistics.ts";
 import { type BlockKind, wholeBlocks } from "./time-blocks.ts";
 import { advanceBy, rowsIn } from "./timeline.ts";
 

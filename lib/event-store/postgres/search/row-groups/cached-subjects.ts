@@ -2,10 +2,10 @@ import { createGlob } from "#core/filter/strings.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { forEachInTurns } from "#runtime/in-turns.ts";
 
-import { codeRanges, ENTRY_BYTES } from "./dictionary.ts";
-import { cacheOf, MAX_CACHE_BYTES } from "./cache.ts";
-import { type Codes, hasPart, hasTimes, millisIn } from "./group.ts";
-import { loadGroups } from "./load.ts";
+import { cacheOf, MAX_CACHE_BYTES } from "../../../row-groups/cache.ts";
+import { codeRanges, ENTRY_BYTES } from "../../../row-groups/dictionary.ts";
+import { type Codes, hasPart, hasTimes, millisIn } from "../../../row-groups/group.ts";
+import { loadGroups } from "../../../row-groups/load.ts";
 
 /** A row group, with the stored size of its subjects. */
 interface SizedGroup extends Readonly<Record<"events" | "bytes", number>> {
@@ -80,7 +80,7 @@ export function cacheSubjects(db: Database, groups: readonly SizedGroup[]): void
     (group) => (bytes += group.bytes + group.events * EVENT_BYTES) <= MAX_CACHED_BYTES,
   );
   async function load(): Promise<void> {
-    const batches = loadGroups(db, first, () => ({ parts: ["subject"], times: "exact" }), undefined);
+    const batches = loadGroups({ db }, first, () => ({ parts: ["subject"], times: "exact" }), undefined);
     while (!(await batches.next()).done) continue;
   }
   cache.isLoading = true;

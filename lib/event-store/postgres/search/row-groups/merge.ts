@@ -3,9 +3,10 @@ import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 
-import { PAYLOAD_BYTES, STEP_BYTES } from "./build.ts";
-import { toFloat64s } from "./columns.ts";
-import { LOCK_GROUPS } from "./lock.ts";
+import { STEP_BYTES } from "../../../row-groups/collect.ts";
+import { toFloat64s } from "../../../row-groups/columns.ts";
+import { LOCK_GROUPS } from "../../../row-groups/lock.ts";
+import { PAYLOAD_BYTES } from "./build.ts";
 import { regroupTimes } from "./regroup.ts";
 
 // The events with the long retention have their own groups. Among much telemetry, a day's 1,000 orders may be in 500 groups

@@ -7,15 +7,16 @@ import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 
+import { findRows } from "../../../row-groups/columns.ts";
+import { groupsWithin } from "../../../row-groups/listing.ts";
+import { bindRange, intersect, merge, overlaps, type TimeRange, timeRangeOf } from "../../../time-range.ts";
 import { pendingRows, pendingSegments } from "../../log/segments.ts";
 import { candidateTimesOf, withCandidateTimes } from "../planner/candidate-times.ts";
 import { estimateRows } from "../planner/estimates.ts";
 import { estimateEvents, type PageQuery, rangeOf } from "../planner/plan.ts";
 import { storeStatistics } from "../planner/statistics.ts";
-import { bindRange, intersect, merge, overlaps, type TimeRange, timeRangeOf } from "../planner/time-range.ts";
 import { cacheSubjects, findInCache } from "./cached-subjects.ts";
-import { findRows } from "./columns.ts";
-import { groupingLagsAtMost, groupsWithin, MAX_UNGROUPED_OFFSETS } from "./list.ts";
+import { groupingLagsAtMost, MAX_UNGROUPED_OFFSETS } from "./list.ts";
 
 // Finds part of a subject. A group's distinct subjects lie side by side, so PostgreSQL searches them for the glob's text
 // many times faster than it scans their rows, and returns only the groups that have it. Groups whose subjects are

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/accounting.proto.
  */
 export const file_weir_admin_v1_accounting: GenFile = /*@__PURE__*/
-  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEwoRR2V0U3RvcmFnZVJlcXVlc3Qi5gEKEkdldFN0b3JhZ2VSZXNwb25zZRINCgVieXRlcxgBIAEoAxIVCg1ieXRlc19wZXJfZGF5GAIgASgDEjUKEW9sZGVzdF9ldmVudF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIbChNkZXRhY2hlZF9wYXJ0aXRpb25zGAQgASgFEhYKDmRldGFjaGVkX2J5dGVzGAUgASgDEhMKC2hlbGRfZXZlbnRzGAYgASgDEhYKDmRhdGFiYXNlX2J5dGVzGAcgASgDEhEKCXJldGVudGlvbhgIIAEoCSIRCg9BdWRpdExvZ1JlcXVlc3QiwAQKEEF1ZGl0TG9nUmVzcG9uc2USDQoFZ3JvdXAYASABKAkSDQoFdG9waWMYAiABKAkSEQoJcGFydGl0aW9uGAMgASgFEhEKCWxvZ19zdGFydBgEIAEoAxIPCgdsb2dfZW5kGAUgASgDEhcKCmhpZ2hfd2F0ZXIYBiABKANIAIgBARIOCgZzdG9yZWQYByABKAMSEgoKZHVwbGljYXRlcxgIIAEoAxIUCgxkZWFkX2xldHRlcnMYCSABKAMSDwoHc2tpcHBlZBgKIAEoAxITCgt1bmFjY291bnRlZBgLIAEoAxI2ChJ1bmFjY291bnRlZF9yYW5nZXMYDCADKAsyGi53ZWlyLmFkbWluLnYxLk9mZnNldFJhbmdlEhMKC2Fub3RoZXJfbG9nGA0gASgIEhQKDGNvbnRyYWRpY3RlZBgOIAEoAxI3ChNjb250cmFkaWN0ZWRfcmFuZ2VzGA8gAygLMhoud2Vpci5hZG1pbi52MS5PZmZzZXRSYW5nZRIRCgl1bmNoZWNrZWQYECABKAMSDwoHZXhwaXJlZBgRIAEoAxIvCgxsb3NzX3BlcmlvZHMYEiADKAsyGS53ZWlyLmFkbWluLnYxLkxvc3NQZXJpb2QSLgoKc3RhcnRfdGltZRgTIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoMaW5kZXhfbG9zc2VzGBQgAygLMhgud2Vpci5hZG1pbi52MS5JbmRleExvc3NCDQoLX2hpZ2hfd2F0ZXIiMgoJSW5kZXhMb3NzEg0KBWluZGV4GAEgASgJEhYKDm1pc3NpbmdfZXZlbnRzGAIgASgDIuMBCgpMb3NzUGVyaW9kEi4KCnN0YXJ0X3RpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI0ChBhY2tub3dsZWRnZV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCgxsb3N0X29mZnNldHMYBCADKAsyGi53ZWlyLmFkbWluLnYxLkxvc3RPZmZzZXRzEg8KB3N1bW1hcnkYBSABKAkiSQoLTG9zdE9mZnNldHMSEQoJcGFydGl0aW9uGAEgASgFEgwKBGZyb20YAiABKAMSCgoCdG8YAyABKAMSDQoFY291bnQYBCABKAMiGAoWQWNrbm93bGVkZ2VMb3NzUmVxdWVzdCKkAQoXQWNrbm93bGVkZ2VMb3NzUmVzcG9uc2USLwoMbG9zc19wZXJpb2RzGAEgAygLMhkud2Vpci5hZG1pbi52MS5Mb3NzUGVyaW9kEi4KDGluZGV4X2xvc3NlcxgCIAMoCzIYLndlaXIuYWRtaW4udjEuSW5kZXhMb3NzEhcKD3NraXBwZWRfcmVjb3JkcxgDIAEoAxIPCgdyZXN0b3JlGAQgASgIIicKC09mZnNldFJhbmdlEgwKBGZyb20YASABKAMSCgoCdG8YAiABKAMyzgIKEUFjY291bnRpbmdTZXJ2aWNlEmAKCEF1ZGl0TG9nEh4ud2Vpci5hZG1pbi52MS5BdWRpdExvZ1JlcXVlc3QaHy53ZWlyLmFkbWluLnYxLkF1ZGl0TG9nUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkMAEScQoPQWNrbm93bGVkZ2VMb3NzEiUud2Vpci5hZG1pbi52MS5BY2tub3dsZWRnZUxvc3NSZXF1ZXN0GiYud2Vpci5hZG1pbi52MS5BY2tub3dsZWRnZUxvc3NSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEmQKCkdldFN0b3JhZ2USIC53ZWlyLmFkbWluLnYxLkdldFN0b3JhZ2VSZXF1ZXN0GiEud2Vpci5hZG1pbi52MS5HZXRTdG9yYWdlUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkYgZwcm90bzM", [file_google_protobuf_timestamp, file_weir_v1_options]);
+  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEwoRR2V0U3RvcmFnZVJlcXVlc3Qi5gEKEkdldFN0b3JhZ2VSZXNwb25zZRINCgVieXRlcxgBIAEoAxIVCg1ieXRlc19wZXJfZGF5GAIgASgDEjUKEW9sZGVzdF9ldmVudF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIbChNkZXRhY2hlZF9wYXJ0aXRpb25zGAQgASgFEhYKDmRldGFjaGVkX2J5dGVzGAUgASgDEhMKC2hlbGRfZXZlbnRzGAYgASgDEhYKDmRhdGFiYXNlX2J5dGVzGAcgASgDEhEKCXJldGVudGlvbhgIIAEoCSIRCg9BdWRpdExvZ1JlcXVlc3Qi8gQKEEF1ZGl0TG9nUmVzcG9uc2USDQoFZ3JvdXAYASABKAkSDQoFdG9waWMYAiABKAkSEQoJcGFydGl0aW9uGAMgASgFEhEKCWxvZ19zdGFydBgEIAEoAxIPCgdsb2dfZW5kGAUgASgDEhcKCmhpZ2hfd2F0ZXIYBiABKANIAIgBARIOCgZzdG9yZWQYByABKAMSEgoKZHVwbGljYXRlcxgIIAEoAxIUCgxkZWFkX2xldHRlcnMYCSABKAMSDwoHc2tpcHBlZBgKIAEoAxITCgt1bmFjY291bnRlZBgLIAEoAxI2ChJ1bmFjY291bnRlZF9yYW5nZXMYDCADKAsyGi53ZWlyLmFkbWluLnYxLk9mZnNldFJhbmdlEhMKC2Fub3RoZXJfbG9nGA0gASgIEhQKDGNvbnRyYWRpY3RlZBgOIAEoAxI3ChNjb250cmFkaWN0ZWRfcmFuZ2VzGA8gAygLMhoud2Vpci5hZG1pbi52MS5PZmZzZXRSYW5nZRIRCgl1bmNoZWNrZWQYECABKAMSDwoHZXhwaXJlZBgRIAEoAxIvCgxsb3NzX3BlcmlvZHMYEiADKAsyGS53ZWlyLmFkbWluLnYxLkxvc3NQZXJpb2QSLgoKc3RhcnRfdGltZRgTIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoMaW5kZXhfbG9zc2VzGBQgAygLMhgud2Vpci5hZG1pbi52MS5JbmRleExvc3MSMAoKcm93X2dyb3VwcxgVIAEoCzIcLndlaXIuYWRtaW4udjEuUm93R3JvdXBBdWRpdEINCgtfaGlnaF93YXRlciJyCg1Sb3dHcm91cEF1ZGl0EhcKD2FncmVlaW5nX2V2ZW50cxgBIAEoAxI2CgtkaWZmZXJlbmNlcxgCIAMoCzIhLndlaXIuYWRtaW4udjEuUm93R3JvdXBEaWZmZXJlbmNlEhAKCGJ1aWxkaW5nGAMgASgIIoQBChJSb3dHcm91cERpZmZlcmVuY2USDQoFaW5kZXgYASABKAkSLgoKc3RhcnRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFwoPZG9jdW1lbnRfZXZlbnRzGAMgASgDEhYKDmdyb3VwZWRfZXZlbnRzGAQgASgDIjIKCUluZGV4TG9zcxINCgVpbmRleBgBIAEoCRIWCg5taXNzaW5nX2V2ZW50cxgCIAEoAyLjAQoKTG9zc1BlcmlvZBIuCgpzdGFydF90aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNAoQYWNrbm93bGVkZ2VfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMAoMbG9zdF9vZmZzZXRzGAQgAygLMhoud2Vpci5hZG1pbi52MS5Mb3N0T2Zmc2V0cxIPCgdzdW1tYXJ5GAUgASgJIkkKC0xvc3RPZmZzZXRzEhEKCXBhcnRpdGlvbhgBIAEoBRIMCgRmcm9tGAIgASgDEgoKAnRvGAMgASgDEg0KBWNvdW50GAQgASgDIhgKFkFja25vd2xlZGdlTG9zc1JlcXVlc3QipAEKF0Fja25vd2xlZGdlTG9zc1Jlc3BvbnNlEi8KDGxvc3NfcGVyaW9kcxgBIAMoCzIZLndlaXIuYWRtaW4udjEuTG9zc1BlcmlvZBIuCgxpbmRleF9sb3NzZXMYAiADKAsyGC53ZWlyLmFkbWluLnYxLkluZGV4TG9zcxIXCg9za2lwcGVkX3JlY29yZHMYAyABKAMSDwoHcmVzdG9yZRgEIAEoCCInCgtPZmZzZXRSYW5nZRIMCgRmcm9tGAEgASgDEgoKAnRvGAIgASgDMs4CChFBY2NvdW50aW5nU2VydmljZRJgCghBdWRpdExvZxIeLndlaXIuYWRtaW4udjEuQXVkaXRMb2dSZXF1ZXN0Gh8ud2Vpci5hZG1pbi52MS5BdWRpdExvZ1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZDABEnEKD0Fja25vd2xlZGdlTG9zcxIlLndlaXIuYWRtaW4udjEuQWNrbm93bGVkZ2VMb3NzUmVxdWVzdBomLndlaXIuYWRtaW4udjEuQWNrbm93bGVkZ2VMb3NzUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZRJkCgpHZXRTdG9yYWdlEiAud2Vpci5hZG1pbi52MS5HZXRTdG9yYWdlUmVxdWVzdBohLndlaXIuYWRtaW4udjEuR2V0U3RvcmFnZVJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZGIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
  * The request of GetStorage.
@@ -272,6 +272,13 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
    * @generated from field: repeated weir.admin.v1.IndexLoss index_losses = 20;
    */
   indexLosses: IndexLoss[];
+
+  /**
+   * Set if OpenSearch keeps the events. Every response of a stream has the same value.
+   *
+   * @generated from field: weir.admin.v1.RowGroupAudit row_groups = 21;
+   */
+  rowGroups?: RowGroupAudit | undefined;
 };
 
 /**
@@ -280,6 +287,84 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
  */
 export const AuditLogResponseSchema: GenMessage<AuditLogResponse> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_accounting, 3);
+
+/**
+ * Compares the row groups, from which statistics are computed, with the documents in OpenSearch. For each index and day, both
+ * must have the same number of events, and payloads of the same size. Workers do this too, and rebuild a day that differs.
+ *
+ * @generated from message weir.admin.v1.RowGroupAudit
+ */
+export type RowGroupAudit = Message<"weir.admin.v1.RowGroupAudit"> & {
+  /**
+   * The number of events on the days on which both agree.
+   *
+   * @generated from field: int64 agreeing_events = 1;
+   */
+  agreeingEvents: bigint;
+
+  /**
+   * The days on which they differ.
+   *
+   * @generated from field: repeated weir.admin.v1.RowGroupDifference differences = 2;
+   */
+  differences: RowGroupDifference[];
+
+  /**
+   * True if the groups of some days are still to be built. Those days were not compared, and statistics read their documents.
+   *
+   * @generated from field: bool building = 3;
+   */
+  building: boolean;
+};
+
+/**
+ * Describes the message weir.admin.v1.RowGroupAudit.
+ * Use `create(RowGroupAuditSchema)` to create a new message.
+ */
+export const RowGroupAuditSchema: GenMessage<RowGroupAudit> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_accounting, 4);
+
+/**
+ * A day on which the row groups of an index differ from its documents.
+ *
+ * @generated from message weir.admin.v1.RowGroupDifference
+ */
+export type RowGroupDifference = Message<"weir.admin.v1.RowGroupDifference"> & {
+  /**
+   * The index's alias.
+   *
+   * @generated from field: string index = 1;
+   */
+  index: string;
+
+  /**
+   * The start of the day, in UTC.
+   *
+   * @generated from field: google.protobuf.Timestamp start_time = 2;
+   */
+  startTime?: Timestamp | undefined;
+
+  /**
+   * The number of documents.
+   *
+   * @generated from field: int64 document_events = 3;
+   */
+  documentEvents: bigint;
+
+  /**
+   * The number of events in the row groups.
+   *
+   * @generated from field: int64 grouped_events = 4;
+   */
+  groupedEvents: bigint;
+};
+
+/**
+ * Describes the message weir.admin.v1.RowGroupDifference.
+ * Use `create(RowGroupDifferenceSchema)` to create a new message.
+ */
+export const RowGroupDifferenceSchema: GenMessage<RowGroupDifference> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_accounting, 5);
 
 /**
  * An OpenSearch index that lacks events which Weir has stored. Workers check the indices once a minute.
@@ -307,7 +392,7 @@ export type IndexLoss = Message<"weir.admin.v1.IndexLoss"> & {
  * Use `create(IndexLossSchema)` to create a new message.
  */
 export const IndexLossSchema: GenMessage<IndexLoss> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 4);
+  messageDesc(file_weir_admin_v1_accounting, 6);
 
 /**
  * Events that were accepted in this period may have left the log before they were stored. Either the log deleted
@@ -358,7 +443,7 @@ export type LossPeriod = Message<"weir.admin.v1.LossPeriod"> & {
  * Use `create(LossPeriodSchema)` to create a new message.
  */
 export const LossPeriodSchema: GenMessage<LossPeriod> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 5);
+  messageDesc(file_weir_admin_v1_accounting, 7);
 
 /**
  * The offsets that one partition has lost in a period.
@@ -400,7 +485,7 @@ export type LostOffsets = Message<"weir.admin.v1.LostOffsets"> & {
  * Use `create(LostOffsetsSchema)` to create a new message.
  */
 export const LostOffsetsSchema: GenMessage<LostOffsets> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 6);
+  messageDesc(file_weir_admin_v1_accounting, 8);
 
 /**
  * The request of AcknowledgeLoss.
@@ -415,7 +500,7 @@ export type AcknowledgeLossRequest = Message<"weir.admin.v1.AcknowledgeLossReque
  * Use `create(AcknowledgeLossRequestSchema)` to create a new message.
  */
 export const AcknowledgeLossRequestSchema: GenMessage<AcknowledgeLossRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 7);
+  messageDesc(file_weir_admin_v1_accounting, 9);
 
 /**
  * The response of AcknowledgeLoss.
@@ -457,7 +542,7 @@ export type AcknowledgeLossResponse = Message<"weir.admin.v1.AcknowledgeLossResp
  * Use `create(AcknowledgeLossResponseSchema)` to create a new message.
  */
 export const AcknowledgeLossResponseSchema: GenMessage<AcknowledgeLossResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 8);
+  messageDesc(file_weir_admin_v1_accounting, 10);
 
 /**
  * A range of offsets.
@@ -485,7 +570,7 @@ export type OffsetRange = Message<"weir.admin.v1.OffsetRange"> & {
  * Use `create(OffsetRangeSchema)` to create a new message.
  */
 export const OffsetRangeSchema: GenMessage<OffsetRange> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 9);
+  messageDesc(file_weir_admin_v1_accounting, 11);
 
 /**
  * Proves that every event is accounted for.

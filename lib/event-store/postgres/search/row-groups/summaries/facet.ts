@@ -4,10 +4,10 @@ import { type Facet, type FacetField } from "#core/store/search.ts";
 import { fieldOf, severityRange } from "#core/store/summaries.ts";
 import { forEachInTurns } from "#runtime/in-turns.ts";
 
-import { MAX_CACHE_BYTES } from "../cache.ts";
-import { MAX_EVENTS } from "../columns.ts";
-import { type Column, type RowGroup } from "../group.ts";
-import { type RowIndexes } from "../row-indexes.ts";
+import { MAX_CACHE_BYTES } from "../../../../row-groups/cache.ts";
+import { MAX_EVENTS } from "../../../../row-groups/columns.ts";
+import { type Column, type RowGroup } from "../../../../row-groups/group.ts";
+import { type RowIndexes } from "../../../../row-groups/row-indexes.ts";
 import { type Counts, mostFrequent, Tally } from "./tally.ts";
 
 // A column such as the subject can have nearly as many values as events. Each value must be read and kept in a dictionary

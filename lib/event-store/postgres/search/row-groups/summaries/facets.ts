@@ -6,12 +6,12 @@ import { type Facet, type FacetRequest, type SearchQuery } from "#core/store/sea
 import { type FieldSet } from "#core/store/summaries.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
+import { createGroupFilter, type GroupFilter } from "../../../../row-groups/filter.ts";
+import { partsOfFilter } from "../../../../row-groups/matches/matches.ts";
+import { withTimeForReceiveTime } from "../../../../row-groups/matches/receive-times.ts";
+import { timeRangeOf } from "../../../../time-range.ts";
 import { estimateRows } from "../../planner/estimates.ts";
 import { storeStatistics } from "../../planner/statistics.ts";
-import { timeRangeOf } from "../../planner/time-range.ts";
-import { createGroupFilter, type GroupFilter } from "../filter.ts";
-import { partsOfFilter } from "../matches/matches.ts";
-import { withTimeForReceiveTime } from "../matches/receive-times.ts";
 import { FacetCounter } from "./facet.ts";
 import { summarizeGroups, type Summary } from "./summarize.ts";
 

@@ -3,11 +3,11 @@ import { type ExaminedEvent } from "#core/filter/examine.ts";
 import { type Histogram, MAX_BUCKETS } from "#core/store/search.ts";
 import { type BucketCount, intervalFor, INTERVALS, toHistogram } from "#core/store/summaries.ts";
 
-import { type TimeRange } from "../../planner/time-range.ts";
-import { type Codes, type RowGroup, timeRangeOfGroup } from "../group.ts";
-import { type Wanted } from "../load.ts";
-import { type RowIndexes } from "../row-indexes.ts";
-import { forEachMinute, type MinuteRuns } from "../times.ts";
+import { type Codes, type RowGroup, timeRangeOfGroup } from "../../../../row-groups/group.ts";
+import { type Wanted } from "../../../../row-groups/load.ts";
+import { type RowIndexes } from "../../../../row-groups/row-indexes.ts";
+import { forEachMinute, type MinuteRuns } from "../../../../row-groups/times.ts";
+import { type TimeRange } from "../../../../time-range.ts";
 import { type Summary } from "./summarize.ts";
 
 // A histogram's interval depends on its first and last match, which are known only at the end. So it starts with buckets of

@@ -3,10 +3,10 @@ import { expect, test } from "vitest";
 
 import { intervalFor, toHistogram } from "#core/store/summaries.ts";
 
-import { type CachedGroup, GroupCache } from "../cache.ts";
-import { bytesOf, createColumn, encodeColumn } from "../columns.ts";
-import { timeRangeOfGroup } from "../group.ts";
-import { allRows, filterRows } from "../row-indexes.ts";
+import { type CachedGroup, GroupCache } from "../../../../row-groups/cache.ts";
+import { bytesOf, createColumn, encodeColumn } from "../../../../row-groups/columns.ts";
+import { timeRangeOfGroup } from "../../../../row-groups/group.ts";
+import { allRows, filterRows } from "../../../../row-groups/row-indexes.ts";
 import { HistogramSummary } from "./histogram.ts";
 import { Tally } from "./tally.ts";
 

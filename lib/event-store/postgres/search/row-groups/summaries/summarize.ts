@@ -4,13 +4,13 @@ import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { forEachInTurns } from "#runtime/in-turns.ts";
 
+import { type RowGroup } from "../../../../row-groups/group.ts";
+import { type MatchQuery, partsOfFilter, readMatches } from "../../../../row-groups/matches/matches.ts";
+import { type RowIndexes } from "../../../../row-groups/row-indexes.ts";
 import { type StoreStatistics } from "../../planner/statistics.ts";
-import { exportEvents } from "../../search.ts";
-import { type RowGroup } from "../group.ts";
+import { estimateSaving, MATCH_COSTS } from "../costs.ts";
 import { MAX_UNGROUPED_OFFSETS } from "../list.ts";
-import { estimateSaving, MATCH_COSTS } from "../matches/costs.ts";
-import { type MatchQuery, partsOfFilter, readMatches } from "../matches/matches.ts";
-import { type RowIndexes } from "../row-indexes.ts";
+import { createGroupSource } from "../source.ts";
 
 /** Listing the groups takes about this many µs. */
 const STARTUP_COST = 3_000;
@@ -51,9 +51,9 @@ export async function summarizeGroups(
     if (performance.now() > deadline) throw new SummaryTimeoutError(undefined);
   };
   const { parts, alsoWanted } = summary;
-  const query = { filter, now, parts, alsoWanted, maxUngrouped: MAX_UNGROUPED_OFFSETS };
+  const source = createGroupSource(db, { filter, now }, { maxUngrouped: MAX_UNGROUPED_OFFSETS, signal });
   let scannedEvents = 0;
-  for await (const step of readMatches(db, query, signal)) {
+  for await (const step of readMatches(source, { filter, now, parts, alsoWanted }, signal)) {
     checkTime();
     if (step.kind === "lost") return false;
     if (step.kind === "rows") {
@@ -61,9 +61,8 @@ export async function summarizeGroups(
     } else {
       scannedEvents += step.events;
       if (scannedEvents > MAX_SCANNED_EVENTS) return false;
-      for (const narrowed of step.filters) {
-        const scanned = { filter: narrowed, now, order: "time desc", after: undefined } as const;
-        for await (const { events } of exportEvents(db, scanned, undefined, signal)) {
+      for (const ranges of step.scans) {
+        for await (const { events } of source.scan(ranges)) {
           checkTime();
           await forEachInTurns(events, signal, (event) => summary.addEvent(examine(event)));
         }

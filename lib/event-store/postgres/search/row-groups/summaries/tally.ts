@@ -1,9 +1,9 @@
 import { compareStrings } from "#core/filter/strings.ts";
 import { forEachInTurns } from "#runtime/in-turns.ts";
 
-import { codeRanges, Dictionary } from "../dictionary.ts";
-import { type Column } from "../group.ts";
-import { type RowIndexes } from "../row-indexes.ts";
+import { codeRanges, Dictionary } from "../../../../row-groups/dictionary.ts";
+import { type Column } from "../../../../row-groups/group.ts";
+import { type RowIndexes } from "../../../../row-groups/row-indexes.ts";
 
 /** Distinct values with their counts. */
 export type Counts = ReadonlyMap<string, number>;
