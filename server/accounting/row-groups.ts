@@ -55,6 +55,6 @@ async function describeWait(database: Database): Promise<string> {
   const reason =
     older.length > 0
       ? `an older version is running: ${listProcesses(older)}`
-      : "a worker with the maintain role will begin";
+      : "a worker with the maintain role begins within a minute";
   return `not built yet, so statistics are slow; ${reason}`;
 }

@@ -28,13 +28,23 @@ const RAISE = `
 update migration.minimum_version set version = '${OPENSEARCH_MINIMUM.version}', feature_level = ${OPENSEARCH_MINIMUM.level}
 where feature_level < ${OPENSEARCH_MINIMUM.level}`;
 
+/** An older process that has lost its connection or is being restarted is back within this time. */
+const RETURN_MS = 60_000;
+/** For a database on which this process has seen an older one, since when it has seen none, by `performance.now()`. */
+const absentSince = new WeakMap<Database, number>();
+
 /**
- * Shuts out Weir 0.14, unless one of its processes is running, and returns whether it is shut out. That release would store,
- * erase and expire events in OpenSearch without their row groups and short indices. Call it outside a transaction.
+ * Shuts out Weir 0.14, unless one of its processes is running or has just been, and returns whether it is shut out. That release
+ * would store, erase and expire events in OpenSearch without their row groups and short indices. Call it outside a transaction.
  */
 export async function raiseMinimumVersion(db: Database): Promise<boolean> {
   if ((await db.pool.query(IS_RAISED)).rowCount === 1) return true;
-  if ((await findOlderProcesses(db.pool)).length > 0) return false;
+  if ((await findOlderProcesses(db.pool)).length > 0) {
+    absentSince.set(db, Infinity);
+    return false;
+  }
+  if (absentSince.get(db) === Infinity) absentSince.set(db, performance.now());
+  if (performance.now() - (absentSince.get(db) ?? -Infinity) < RETURN_MS) return false;
   // A process that has started just now exits at its next check. Until then, triggers keep it from storing and erasing.
   await db.pool.query(RAISE);
   return true;

@@ -14,7 +14,7 @@ export const WORKERS = defineGroup({
       default: "persist,index,redrive,maintain,deliver,relay",
       unit: "list of roles",
       description:
-        "The roles of this process: persist (stores events from the event log), index (merges search terms), redrive (replays dead letters in bulk), relay (publishes events from the outboxes in WEIR_OUTBOXES), maintain (creates table partitions, applies retention, runs erasures, computes hourly rollups, copies unresolved dead letters and reconciles their index) and deliver (sends webhooks and looks after all deliveries).",
+        "The roles of this process: persist (stores events from the event log), index (merges search terms), redrive (replays dead letters in bulk), relay (publishes events from the outboxes in WEIR_OUTBOXES), maintain (creates table partitions, applies retention, runs erasures, computes hourly rollups and row groups, copies unresolved dead letters and reconciles their index) and deliver (sends webhooks and looks after all deliveries).",
     },
     port: {
       name: "WEIR_WORKERS_PORT",

@@ -12,7 +12,7 @@ import { discardGroups, readGroupProgress } from "#event-store/index.ts";
 import { updateGroups } from "#event-store/opensearch/groups/upkeep.ts";
 import { createOpenSearchMaintenance } from "#event-store/opensearch/index.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { MINIMUM } from "#postgres/db/version-gate.ts";
+import { findOlderProcesses, MINIMUM } from "#postgres/db/version-gate.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import {
@@ -25,9 +25,9 @@ import {
   resultOf,
 } from "../../support/event-store/statistics-cases.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { type EventSketch, sketchEvent } from "../../support/postgres/fixture.ts";
+import { type EventSketch, openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 import { createRandom } from "../../support/random.ts";
-import { checkLosses, loseEvents } from "./fixture.ts";
+import { checkLosses, loseEvents, settleGroups } from "./fixture.ts";
 import { Installation } from "./row-groups.ts";
 
 type Question = Parameters<typeof queryOf>;
@@ -153,8 +153,10 @@ test("an upgraded installation waits for the older processes, builds its groups 
   const older = new pg.Client({ connectionString: weir.url, application_name: "weir workers" });
   await older.connect();
   await older.query("select pg_advisory_lock_shared(hashtext('weir.feature_level'), $1)", [MINIMUM.level]);
-  await weir.settle();
+  await using firstWorker = openDatabase(weir.url);
+  await settleGroups({ cluster: weir.cluster, db: firstWorker });
   await older.end();
+  await expect.poll(() => findOlderProcesses(weir.db.pool)).toEqual([]);
   expect(await readGroupProgress(weir.db.pool)).toMatchObject({
     hasStarted: false,
     events: 5_000,
@@ -162,7 +164,7 @@ test("an upgraded installation waits for the older processes, builds its groups 
   });
 
   const step = () => updateGroups({ cluster: weir.cluster, db: weir.db, extensions: ["tenant"] }, never);
-  await expect.poll(step).toBe(true);
+  expect(await step()).toBe(true);
   const staleBefore = NOW - DAY_MS + 904;
   expect(await readGroupProgress(weir.db.pool)).toEqual({
     hasStarted: true,

@@ -1,5 +1,5 @@
 import pg from "pg";
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 
 import { FEATURE_LEVEL, findOlderProcesses, MINIMUM } from "#postgres/db/version-gate.ts";
 import { raiseMinimumVersion } from "#postgres/schema/minimum-version.ts";
@@ -96,7 +96,7 @@ it("tells the processes of another role apart, though not their address", async 
   expect(await findOlderProcesses(db.pool)).toEqual([`a worker (backend pid ${worker.pid})`]);
 });
 
-it("raises the minimum version only once no older process is running", async () => {
+it("raises the minimum version only a minute after the last older process was seen", async () => {
   const readVersion = async () =>
     (await other.db.pool.query("select version from migration.minimum_version")).rows[0].version;
   {
@@ -104,6 +104,10 @@ it("raises the minimum version only once no older process is running", async () 
     expect(await raiseMinimumVersion(other.db)).toBe(false);
     expect(await readVersion()).toBe(MINIMUM.version);
   }
-  await expect.poll(() => raiseMinimumVersion(other.db)).toBe(true);
+  await expect.poll(() => findOlderProcesses(other.db.pool)).toEqual([]);
+  expect(await raiseMinimumVersion(other.db)).toBe(false);
+  const later = performance.now() + 60_000;
+  using _clock = vi.spyOn(performance, "now").mockReturnValue(later);
+  expect(await raiseMinimumVersion(other.db)).toBe(true);
   expect(await readVersion()).toBe("0.15.0");
 });
