@@ -82,6 +82,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "/GetEventJourney",
       "/ExportEvents",
     ),
+  ],
+  "docs/guides/statistics.md": [
     {
       has: "--distinct",
       before: `weir publish --source /api --type api.request --ext tenant=acme --wait \\

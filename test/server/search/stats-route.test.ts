@@ -11,7 +11,7 @@ import { type Installation, startInstallation } from "../../support/server/tenan
 import { startWeir } from "../../support/weir.ts";
 import { loadReference, type Reference, type Reply } from "../openapi/reference.ts";
 
-const GUIDE = "docs/guides/search.md";
+const GUIDE = "docs/guides/statistics.md";
 const BLOCKED_READS = `select from pg_stat_activity
   where datname = current_database() and wait_event_type = 'Lock' and application_name = 'weir server export'`;
 const MINUTE_MS = 60_000;
