@@ -12,7 +12,12 @@ const INDEX = "docs/README.md";
 const SYNTAX = /(`+)[^]*?(?<!`)\1(?!`)|\]\((?!\w+:|#)([^)\s#]+)|(?<!\\)<(?=[a-z][\w -]*>)(?!br>)/gi;
 
 /** These pages mention almost every topic, and would crowd out the pages that explain the topics. */
-const NOT_SEARCHED = new Set(["CHANGELOG.md", "docs/operating/upgrading-to-0.15.md", INDEX]);
+const NOT_SEARCHED = new Set([
+  "CHANGELOG.md",
+  "docs/operating/upgrading-to-0.15.md",
+  "docs/operating/upgrading-from-older-releases.md",
+  INDEX,
+]);
 
 /** Writes a file, and the folders that lead to it. */
 export function write(file: string, text: string): void {

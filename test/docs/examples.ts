@@ -408,7 +408,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "weir outbox install",
     ),
     ...runBy("test/restores/copies.slow.test.ts", "--nothing-lost"),
-    ...runBy("test/docs/reclaim-space.slow.test.ts", "bytes_per_event", "index_cleanup on", "reindex index"),
   ],
   "docs/operating/retention.md": [
     ...runBy("test/workers/consent.test.ts", "weir retention confirm"),

@@ -7,8 +7,8 @@ import { GETTING_STARTED, isExample } from "./example.ts";
 import { EXAMPLES } from "./examples.ts";
 import { blocksOf, FILES, PAGES, proseOf, read } from "../support/markdown.ts";
 
-/** The changelog and a release's upgrade page may name commands and settings of other versions. */
-const MANUAL = PAGES.filter((page) => page !== "CHANGELOG.md" && !page.includes("/upgrading-to-"));
+/** The changelog and the upgrade steps of releases may name commands and settings of other versions. */
+const MANUAL = PAGES.filter((page) => page !== "CHANGELOG.md" && !page.includes("/upgrading-"));
 
 const weir = await loadCommands();
 weir.command("help");

@@ -4,6 +4,9 @@ const SETTINGS = "set -a; . .weir/env; set +a";
 
 /** The examples for installing, configuring and running Weir, by page. */
 export const INSTALLATION_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
+  "docs/operating/upgrading-from-older-releases.md": [
+    ...runBy("test/docs/reclaim-space.slow.test.ts", "bytes_per_event", "index_cleanup on", "reindex index"),
+  ],
   "docs/operating/upgrading.md": [{ has: "weir migrate", before: SETTINGS, prints: /^ok +Settings/m }],
   "docs/getting-started/local.md": [
     ...notRun("test/dev/package.release.test.ts runs weir start.", "weir start "),

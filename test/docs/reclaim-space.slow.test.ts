@@ -7,7 +7,7 @@ import { append, maintain, noonOf, openTestDatabase } from "../support/short-ret
 import { blocksOf } from "../support/markdown.ts";
 import { shortRule } from "../support/retention.ts";
 
-const BLOCKS = blocksOf("docs/operating/postgresql.md").map(({ text }) => text);
+const BLOCKS = blocksOf("docs/operating/upgrading-from-older-releases.md").map(({ text }) => text);
 
 /** The statement that the block with this text passes to psql. */
 function statementWith(text: string): string {
