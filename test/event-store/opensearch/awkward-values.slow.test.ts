@@ -1,7 +1,7 @@
 import { createOpenSearchStore } from "#event-store/opensearch/index.ts";
 
 import { testAwkwardValues } from "../awkward-values.suite.ts";
-import { useOpenSearch } from "./fixture.ts";
+import { settleGroups, useOpenSearch } from "./fixture.ts";
 
 const suite = useOpenSearch();
 
@@ -12,5 +12,5 @@ testAwkwardValues({
   get store() {
     return createOpenSearchStore(suite.cluster, suite.db);
   },
-  optimize: async () => {},
+  optimize: () => settleGroups(suite),
 });

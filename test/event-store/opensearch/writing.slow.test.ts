@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { expect, test } from "vitest";
+import { beforeAll, expect, test } from "vitest";
 
 import { toErased } from "#core/erasures/erased.ts";
 import { type StoredEvent } from "#core/event.ts";
@@ -16,9 +16,10 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { type EventSketch, sketchEvent } from "../../support/postgres/fixture.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { useOpenSearch } from "./fixture.ts";
+import { settleGroups, useOpenSearch } from "./fixture.ts";
 
 const suite = useOpenSearch();
+beforeAll(() => settleGroups(suite));
 const writer = () => createOpenSearchWriter(suite.cluster, suite.db);
 
 /** Writes the documents, but does not commit. */
