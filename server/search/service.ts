@@ -59,7 +59,11 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       fields.throwIfInvalid();
       const waits = request.waitForStoring && request.pageToken === "";
       const maxWaitMs = request.allowPartial ? PARTIAL_STORING_WAIT_MS : undefined;
-      const storingBehind = waits && !(await options.waitForStoring(context.signal, maxWaitMs));
+      const wait = (): Promise<boolean> =>
+        options.waitForStoring(context.signal, maxWaitMs).catch((error: unknown) => {
+          throw toReadError(error, schema) ?? error;
+        });
+      const storingBehind = waits && !(await wait());
       const budgetMs = request.allowPartial ? options.budgetMs : undefined;
       const query = { ...requested, budgetMs, isInteractive: true };
       using work = abortable(context.signal);

@@ -55,7 +55,8 @@ export function createWaitForStoring(context: ServerContext): WaitForStoring {
   async function pollOnce(round: readonly Waiter[]): Promise<void> {
     const { admin } = context.eventLog;
     // The checkpoints are read first, because a checkpoint past the log's end would seem to belong to another log.
-    const checkpoints = await listCheckpoints(context.adminDatabase, group);
+    // They come from the read replica, if there is one, because the caller reads the events there.
+    const checkpoints = await listCheckpoints(context.progressDatabase, group);
     const ranges = await admin.logRanges(topic);
     // Records that the log has deleted unread become a loss only when the group moves past them.
     const isLosing = (await countDeletedUnread(context.adminDatabase, topic, ranges)) > 0n;

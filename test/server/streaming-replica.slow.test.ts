@@ -129,6 +129,18 @@ test("while the replica lags, reads lag with it, and a tail waits instead of ski
   expect(idsOf(await resumed.events(3))).toEqual(["a", "b", "c"]);
 });
 
+test("a sum is not complete while the replica lacks some of its events", async () => {
+  const sum = async () =>
+    (await Array.fromAsync(clients.search.aggregateEvents({ filter: 'source = "/sum"' }))).at(-1)!.message
+      .value;
+  await pauseReplica();
+  await publish("/sum", "a", "b");
+  const lagging = await sum();
+  await onReplica.pool.query("select pg_wal_replay_resume()");
+  expect(lagging).toMatchObject({ count: 0n, storingBehind: true, complete: false });
+  await expect.poll(sum, PATIENT).toMatchObject({ count: 2n, complete: true });
+});
+
 describe("behind a load balancer, when one server lacks events that another has reported", () => {
   const { signal } = new AbortController();
   const telemetry = createTelemetry(silentLogger);
@@ -250,10 +262,11 @@ test("while the replica is down, storing continues, and an open tail then gets e
   await using tail = await openTail(clients, { filter: 'source = "/down"', ...HEARTBEAT });
   await replica.stop();
   await publish("/down", "a", "b");
-  expect(await rejectionOf(clients.search.searchEvents({}))).toMatchObject({
-    reason: "DATABASE_UNAVAILABLE",
-    message: expect.stringContaining("The read replica"),
-  });
+  for (const waitForStoring of [false, true])
+    expect(await rejectionOf(clients.search.searchEvents({ waitForStoring }))).toMatchObject({
+      reason: "DATABASE_UNAVAILABLE",
+      message: expect.stringContaining("The read replica"),
+    });
 
   await replica.start();
   expect(idsOf(await tail.events(2))).toEqual(["a", "b"]);

@@ -21,7 +21,12 @@ function setUp() {
     logRanges: () => Promise.resolve(new Map([[0, { ...range, start: committed }]])),
     committedOffsets: () => Promise.resolve(new Map([[0, committed]])),
   };
-  const context = { persist: { group: "g", topic: "t" }, adminDatabase: suite.db, eventLog: { admin } };
+  const context = {
+    persist: { group: "g", topic: "t" },
+    adminDatabase: suite.db,
+    progressDatabase: suite.db,
+    eventLog: { admin },
+  };
   const wait = createWaitForStoring(context as unknown as ServerContext);
   const call = new AbortController();
   onTestFinished(() => call.abort());
