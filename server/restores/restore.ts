@@ -89,27 +89,15 @@ export async function holdRestored(
     (await listForReview(db)).map(describeReview).join("\n"),
   ];
   if (!isOriginal) return [...contents, `${COPY.message} ${ONLY_A_COPY}\n${COPY.remedy}`].join("\n\n");
-  const since = await lastAuditedBefore(db, hold);
-  const changes =
-    since === undefined
-      ? "every change"
-      : `each change since ${formatTime(since)}, and any that was under way then`;
+  const warnings = warnBeforeStarting((await findHold(db.pool)) ?? hold);
   return [
     `${describeHold(hold)} Events are still accepted and stored. The API keys of the backup can only publish.`,
     ...(hasLog ? [LOG_RESTORED, await resendAfterRestore(db, hold, outboxes)] : []),
     CANCELLATIONS_UNDONE,
     ...contents,
-    ...warnBeforeStarting((await findHold(db.pool)) ?? hold),
+    ...warnings,
     ...(mayBeRehearsal ? [SKIP_IN_REHEARSAL] : []),
-    `Next:
-  1. Start the servers, but no worker yet. If you use an API key, get one that is not on hold:
-     ${weirCommand("keys create ID --local")}
-  2. Look up ${changes}. The servers' logs have them, as
-     "Audited change". docs/operating/restore.md says how.
-  3. Create subscriptions and expectations, widen filters and make types public again. An event that is stored before that
-     gets no delivery from them.
-  4. Start the workers, wait until they have stored everything, and repeat the other changes.
-  5. Run ${command("restore --release")}.`,
+    describeNextSteps(await lastAuditedBefore(db, hold), hasLog && warnings.length === 0),
   ].join("\n\n");
 }
 
@@ -203,6 +191,33 @@ async function queueErasure(tx: Tx, items: readonly ErasedItem[]): Promise<bigin
     startedAt: await databaseTime(tx),
   };
   return (await insertErasure(tx, erasure, items)).id;
+}
+
+/**
+ * The steps after the hold was placed. Only the operator knows whether changes were lost, so with `hasShortForm` they choose
+ * between the two procedures of docs/operating/restore.md.
+ */
+function describeNextSteps(lastAuditedAt: bigint | undefined, hasShortForm: boolean): string {
+  const changes =
+    lastAuditedAt === undefined
+      ? "every change"
+      : `each change since ${formatTime(lastAuditedAt)}, and any that was under way then`;
+  const shortForm = `  If there is no change to repeat, and Weir has not yet run on the restored database:
+  1. Start Weir as you usually do.
+  2. Run ${command("restore --release")}.
+
+  Otherwise:
+`;
+  return `Next:
+  Look up ${changes}.
+  The servers' logs have them, as "Audited change". docs/operating/restore.md says how.
+
+${hasShortForm ? shortForm : ""}  1. Start the servers, but no worker yet. If you use an API key, get one that is not on hold:
+     ${weirCommand("keys create ID --local")}
+  2. Create subscriptions and expectations, widen filters and make types public again. An event that is stored before that
+     gets no delivery from them.
+  3. Start the workers, wait until they have stored everything, and repeat the other changes.
+  4. Run ${command("restore --release")}.`;
 }
 
 function describeList(hold: Hold, erased: readonly ErasedItem[] | undefined): string {

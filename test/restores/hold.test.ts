@@ -69,6 +69,22 @@ test("holding twice keeps the first hold, and only a missing list causes a warni
   expect(await findHold(suite.db.pool)).toBeUndefined();
 });
 
+test("the steps have a short form for a restore without lost changes, unless the event log is in Kafka", async () => {
+  const chooseLog = (kind: string) =>
+    rowsOf(`delete from admin.event_log; insert into admin.event_log (kind) values ('${kind}')`);
+  await rowsOf("insert into event_log.topic (name, retention_ms) values ('events', 1)");
+  await chooseLog("postgres");
+  expect(await holdRestored(suite.db, [])).toMatch(
+    /Look up every change[^]*no change to repeat.*\n +1\. Start Weir.*\n +2\. Run .*--release[^]*Otherwise:\n +1\. Start the servers, but no worker/,
+  );
+  await releaseRestored(suite.db);
+
+  await chooseLog("kafka");
+  const report = await holdRestored(suite.db, []);
+  expect(report).toMatch(/Look up every change[^]*1\. Start the servers, but no worker/);
+  expect(report).not.toContain("Start Weir");
+});
+
 test("a long list becomes one erasure, and cancelling it does not allow the release", async () => {
   const items = Array.from({ length: 10_001 }, (_, id) => item(id));
   await holdRestored(suite.db, items);

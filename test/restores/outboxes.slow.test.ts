@@ -206,6 +206,7 @@ test("a restore resends from shortly before the backup, and names an outbox that
   expect(stdout).toMatch(/outboxes\/gone: WARNING: It is unavailable.*\n.*outboxes\/shop: 2 pending again/);
   expect(stdout).toMatch(/cancelled after the backup.*Cancel them again/);
   expect(stdout).toMatch(/Start no worker yet.*\n\nNext:/);
+  expect(stdout).not.toContain("Start Weir");
   expect(await idsOf("outbox")).toEqual(["5min", "0s"]);
 
   // Events that arrive long after the first run must not move the time from which a second one resends.
