@@ -61,8 +61,9 @@ export function explainFailedBegin(cause: unknown): InboxError {
   if (hasSqlState(cause, NAME_IN_USE))
     return new InboxError(
       "NAME_IN_USE",
-      "Two subscriptions share an inbox name, so the handler was not called. Choose another name for this subscription's inbox. " +
-        "If this subscription replaces the other one, pass the other one's id to createInbox, in the option replaces.",
+      "Two subscriptions share an inbox name, so the handler was not called. " +
+        "If this subscription takes over the other one's work, pass the other one's id to createInbox, in the option replaces. " +
+        "Only if it does different work, give its inbox another name, under which every event is handled again.",
       { cause },
     );
   const remedy = ["3F000", "42883"].some((code) => hasSqlState(cause, code))

@@ -235,6 +235,23 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "deliveries cancel", prints: /^To cancel +\d/m },
     { has: "--mode undo-cancel", prints: /^Cancelled since /m },
   ],
+  "docs/guides/renaming.md": [
+    {
+      has: "create billing-orders",
+      after: "weir subscriptions delete billing-orders --yes",
+      prints: /billing-orders/,
+    },
+    {
+      has: "--created-until",
+      before: `weir subscriptions create renamed --pull --filter 'type = renamed'
+        weir publish --source /renamed --id earlier --type renamed --wait
+        created=now`,
+      replace: { invoicing: "renamed" },
+      after: "weir subscriptions delete renamed --yes",
+      prints: /\/deliveries\/\d+.*earlier/,
+    },
+    ...notRun("It is a fragment. test/sdk/consume-stop.slow.test.ts tests the option replaces.", "replaces:"),
+  ],
   "docs/guides/tenants.md": [
     {
       has: "createTenantToken",

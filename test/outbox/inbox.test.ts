@@ -117,6 +117,8 @@ it("lets subscriptions share a name until they get the same event", async () => 
   ]);
   await expect(consume("b", "1")).rejects.toMatchObject({
     reason: "NAME_IN_USE",
+    // Another name would handle the event twice, so it must not be the first advice.
+    message: expect.stringMatching(/option replaces.*another name/),
     cause: { message: 'The subscription "a" has handled this event under the inbox name "billing".' },
   });
 });

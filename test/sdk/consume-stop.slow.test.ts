@@ -234,7 +234,7 @@ describe("a skipped duplicate", () => {
           ? weir.consume(other.name, handler, options)
           : weir.consumeBatch(other.name, handler, options);
       const errors = async () => (await other.deliveries()).map(({ lastAttempt }) => lastAttempt?.error);
-      await expect.poll(errors).toEqual(first.map(() => expect.stringContaining("Choose another name")));
+      await expect.poll(errors).toEqual(first.map(() => expect.stringContaining("share an inbox name")));
       stop.abort();
       await ended;
       expect(handler).not.toHaveBeenCalled();

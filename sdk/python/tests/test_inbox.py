@@ -223,7 +223,7 @@ def test_two_subscriptions_share_a_name_only_if_one_replaces_the_other(
     inbox, calls, errors = weir.create_inbox(pool, name="billing"), list[object](), list[BaseException]()
     with consuming(other, lambda *it: calls.append(it), inbox=inbox, on_error=lambda error, _: errors.append(error)):
         until(lambda: deliveries(client, f"subscriptions/{other}")[0].attempt_count)
-    assert "Choose another name" in str(errors[0])
+    assert str(errors[0]).index("option replaces") < str(errors[0]).index("another name")
     with consuming(new, lambda *it: calls.append(it), inbox=weir.create_inbox(pool, name="billing", replaces=[old])):
         until(lambda: deliveries(client, f"subscriptions/{new}")[0].state == DELIVERED)
     assert calls == []

@@ -9,8 +9,9 @@ from .statements import MARK_WAIT_MS
 
 SHARED_NAME = (
     "Two subscriptions share an inbox name, so the handler was not called. "
-    "Choose another name for this subscription's inbox. "
-    "If this subscription replaces the other one, pass the other one's id to create_inbox, in the option replaces."
+    "If this subscription takes over the other one's work, "
+    "pass the other one's id to create_inbox, in the option replaces. "
+    "Only if it does different work, give its inbox another name, under which every event is handled again."
 )
 CAUGHT_ERROR = (
     "Catch an SQL error only around a savepoint, which %s makes. "
