@@ -30,6 +30,21 @@ const INTRODUCTION = `Each method is a POST with a JSON body, as in the Connect 
 - A request with an unknown field or enum value is rejected. A later release may add both to responses.
 - An error has a \`code\`, a \`message\` and \`details\`. Programs should read its reason, in \`details[0].debug.reason\`. Descriptions name the code and then the reasons, as in "NOT_FOUND (EVENT_NOT_FOUND)". Send a request again if its response has \`Retry-After\`.`;
 
+/** The methods that most applications use, in the order of the table in docs/reference/api.md. */
+const COMMON_METHODS = [
+  "CreateEvent",
+  "BatchCreateEvents",
+  "CreateSubscription",
+  "PullDeliveries",
+  "AckDeliveries",
+  "NackDeliveries",
+  "ExtendLeases",
+  "SearchEvents",
+  "GetEvent",
+  "AggregateEvents",
+  "TailEvents",
+];
+
 /**
  * The OpenAPI document of a server. For tenants it has only the methods that they can call, and the schemas of those,
  * and names no other. gRPC's own services for health and reflection are left out.
@@ -62,9 +77,8 @@ export function describeApi({ methods, methodRoutes, routes, tenantsOnly }: Serv
   const all = methods.filter(({ parent }) => !isOpenService(parent.typeName));
   const own = tenantsOnly ? [...tenantMethods(all).keys()] : all;
   // Most readers come to send events, and few for administration or probes.
-  const isAdmin = ({ parent }: DescMethod): number => Number(parent.typeName.startsWith("weir.admin."));
   routes.filter(({ method }) => method !== "GET").forEach(addRoute);
-  own.toSorted((a, b) => isAdmin(a) - isAdmin(b)).forEach(addMethod);
+  own.toSorted((a, b) => rankOf(a) - rankOf(b)).forEach(addMethod);
   methodRoutes.filter(({ method }) => own.includes(method)).forEach(addMethodRoute);
   routes.filter(({ method }) => method === "GET").forEach(addRoute);
   const responses = { Error: errorResponse(schemas) };
@@ -99,6 +113,12 @@ export function describeApi({ methods, methodRoutes, routes, tenantsOnly }: Serv
   const shown = new Set(own.flatMap(namesOf));
   const hidden = all.flatMap(namesOf).filter((name) => !shown.has(name));
   return withoutMentions(document, new Set(hidden));
+}
+
+/** The common methods come first, then the rest of the applications' services, and then administration. */
+function rankOf({ name, parent }: DescMethod): number {
+  if (parent.typeName.startsWith("weir.admin.")) return COMMON_METHODS.length + 1;
+  return COMMON_METHODS.includes(name) ? COMMON_METHODS.indexOf(name) : COMMON_METHODS.length;
 }
 
 function namesOf({ name, parent }: DescMethod): string[] {

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { type OpenApiDocument } from "#core/openapi.ts";
 import { REASONS } from "#core/reason.ts";
+import { read } from "../../support/markdown.ts";
 import { createTenantClients } from "../../support/tenants.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { loadReference, type Reference } from "./reference.ts";
@@ -52,6 +53,16 @@ describe("/openapi.json", () => {
     expect(document.components.schemas["google.rpc.ErrorInfo"]).toMatchObject({
       properties: { reason: { enum: REASONS } },
     });
+  });
+
+  it("begins with the methods that the manual lists for an application", () => {
+    const [, table] = /^## The methods that an application uses$([^]*?)^## /m.exec(
+      read("docs/reference/api.md"),
+    )!;
+    const listed = Array.from(table!.matchAll(/^\| `(\w+)` \|/gm), ([, name]) => name);
+    const methods = operationsOf(reference.document).filter(({ path }) => path.startsWith("/weir."));
+    expect(listed).toContain("PullDeliveries");
+    expect(methods.slice(0, listed.length).map(({ operationId }) => operationId)).toEqual(listed);
   });
 
   it("has no value in two enums, because a generated Go client declares them all in one package", () => {

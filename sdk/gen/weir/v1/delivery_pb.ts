@@ -1834,27 +1834,27 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
   maxRunLength: number;
 
   /**
-   * With wait_only, enables handover: Weir answers the long poll with new deliveries as it stores their events, which
-   * saves a pull. Use a new random number for each call, and only after a response with may_hand_over. If such a lease
-   * expires, it uses no attempt.
+   * Only for Weir's SDKs. With wait_only, enables handover: Weir answers the long poll with new deliveries as it stores
+   * their events, which saves a pull. An SDK uses a new random number for each call, and only after a response with
+   * may_hand_over. If such a lease expires, it uses no attempt.
    *
    * @generated from field: int64 wait_id = 11;
    */
   waitId: bigint;
 
   /**
-   * The wait_id of a call that failed or was cancelled. Weir ends that call on any server, and releases the deliveries
-   * that the call has leased. Send this id until a call succeeds. If it equals wait_id, and this server has kept that
-   * long poll open, the call resumes the long poll instead.
+   * Only for Weir's SDKs. The wait_id of a call that failed or was cancelled. Weir ends that call on any server, and
+   * releases the deliveries that the call has leased. An SDK sends this id until a call succeeds. If it equals wait_id,
+   * and this server has kept that long poll open, the call resumes the long poll instead.
    *
    * @generated from field: int64 abandoned_wait_id = 12;
    */
   abandonedWaitId: bigint;
 
   /**
-   * Lets Weir begin the client's next long poll as it responds, so that handovers continue between two calls. Use a new
-   * random number for each call, and only after a response with may_keep_wait. If the call fails, abandon this id too,
-   * in a separate call.
+   * Only for Weir's SDKs. Lets Weir begin the client's next long poll as it responds, so that handovers continue
+   * between two calls. An SDK uses a new random number for each call, and only after a response with may_keep_wait. If
+   * the call fails, the SDK abandons this id too, in a separate call.
    *
    * @generated from field: int64 next_wait_id = 15;
    */
@@ -1929,31 +1929,32 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
   mayPrefetch: boolean;
 
   /**
-   * True if the next long poll may have a wait_id.
+   * Only for Weir's SDKs. True if the next long poll may have a wait_id.
    *
    * @generated from field: bool may_hand_over = 8;
    */
   mayHandOver: boolean;
 
   /**
-   * If a call with a wait_id has deliveries, their leases began at least this long after the call was sent. The value
-   * is negative if a long poll that Weir kept open got deliveries before the call arrived.
+   * Only for Weir's SDKs. If a call with a wait_id has deliveries, their leases began at least this long after the call
+   * was sent. The value is negative if a long poll that Weir kept open got deliveries before the call arrived.
    *
    * @generated from field: google.protobuf.Duration waited = 9;
    */
   waited?: Duration | undefined;
 
   /**
-   * True if the next call may have a next_wait_id. False if this call could not resume a long poll that Weir had kept open.
+   * Only for Weir's SDKs. True if the next call may have a next_wait_id. False if this call could not resume a long
+   * poll that Weir had kept open.
    *
    * @generated from field: bool may_keep_wait = 12;
    */
   mayKeepWait: boolean;
 
   /**
-   * True if Weir keeps a long poll open under the request's next_wait_id for 250 ms. To resume the long poll, make a
-   * wait_only call with that id as both wait_id and abandoned_wait_id. If that call reaches another server, the long
-   * poll's deliveries are released at once. Make that call immediately, and acknowledge with AckDeliveries instead.
+   * Only for Weir's SDKs. True if Weir keeps a long poll open under the request's next_wait_id for 250 ms. To resume
+   * it, an SDK immediately makes a wait_only call with that id as both wait_id and abandoned_wait_id, and acknowledges
+   * with AckDeliveries instead. If that call reaches another server, the long poll's deliveries are released at once.
    *
    * @generated from field: bool wait_kept = 13;
    */
