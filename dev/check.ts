@@ -5,7 +5,7 @@ import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 
-import { settingsPage } from "#runtime/settings-page.ts";
+import { settingsPages } from "#runtime/settings-page.ts";
 import { telemetryPage } from "#runtime/telemetry/telemetry-page.ts";
 
 import { INTENDED_BREAKS } from "./intended-breaks.ts";
@@ -72,7 +72,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     return await tool("buf", "format", "proto/vendor", "--diff", "--exit-code");
   },
   "contract-breaking": checkBreaking,
-  settings: () => checkPage("docs/reference/settings.md", settingsPage(), "lib/runtime/settings"),
+  settings: async () => {
+    for (const [path, page] of settingsPages()) await checkPage(path, page, "lib/runtime/settings");
+    return undefined;
+  },
   telemetry: () =>
     checkPage(
       "docs/reference/telemetry.md",

@@ -1,13 +1,13 @@
 import { writeFileSync } from "node:fs";
 import { unknownVariables } from "./config.ts";
-import { settingsJson, settingsProblems, settingsList, settingsPage } from "./settings-page.ts";
+import { settingsJson, settingsProblems, settingsList, settingsPages } from "./settings-page.ts";
 import { telemetryPage } from "./telemetry/telemetry-page.ts";
 
 // `npm run config` lists every setting with its current value, and prints problems to standard error. It exits with 1
-// if a process would not start. With --markdown it writes docs/reference/settings.md and docs/reference/telemetry.md instead.
+// if a process would not start. With --markdown it writes the manual's pages of settings and telemetry instead.
 
 if (process.argv.includes("--markdown")) {
-  writeFileSync(new URL("../../docs/reference/settings.md", import.meta.url), settingsPage());
+  for (const [path, page] of settingsPages()) writeFileSync(new URL(`../../${path}`, import.meta.url), page);
   writeFileSync(new URL("../../docs/reference/telemetry.md", import.meta.url), telemetryPage());
 } else {
   const problems = settingsProblems();

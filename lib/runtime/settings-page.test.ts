@@ -3,7 +3,7 @@ import { getCompileCacheDir } from "node:module";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { SETTINGS } from "./settings.ts";
-import { settingsPage } from "./settings-page.ts";
+import { pageOfSetting, settingsPages } from "./settings-page.ts";
 import { type AnyGroup } from "./settings/setting.ts";
 
 const names = Object.values<AnyGroup>(SETTINGS).flatMap((group) =>
@@ -23,12 +23,22 @@ function list(env: Readonly<Record<string, string>>): {
   });
 }
 
-describe("the settings page", () => {
-  it("starts with twelve common settings, and then has one row for every setting", () => {
+describe("the pages of settings", () => {
+  const pages = settingsPages();
+  const rowsOf = (path: string) =>
+    Array.from(pages.get(path)!.matchAll(/^\| `(WEIR_\w+)`/gm), ([, name]) => name!);
+  const main = rowsOf("docs/reference/settings.md");
+  const advanced = rowsOf("docs/reference/advanced-settings.md");
+
+  it("start with twelve common settings, and then have one row for every setting", () => {
     expect(new Set(names).size).toBe(names.length);
-    const rows = [...settingsPage().matchAll(/^\| `(WEIR_\w+)`/gm)].map((match) => match[1]);
-    expect(rows.slice(0, 2)).toEqual(["WEIR_DATABASE_URL", "WEIR_SECRET_KEYS"]);
-    expect(rows.slice(12)).toEqual(names);
+    expect(main.slice(0, 2)).toEqual(["WEIR_DATABASE_URL", "WEIR_SECRET_KEYS"]);
+    expect([...main.slice(12), ...advanced].toSorted()).toEqual(names.toSorted());
+  });
+
+  it("have each setting on the page that messages name for it", () => {
+    expect(advanced).toContain("WEIR_ADMIN_QUEUE");
+    expect(names.filter((name) => !rowsOf(pageOfSetting(name)).includes(name))).toEqual([]);
   });
 });
 

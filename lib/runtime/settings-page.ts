@@ -61,15 +61,42 @@ export function settingsProblems(): readonly string[] {
   }
 }
 
-/** docs/reference/settings.md. */
-export function settingsPage(): string {
-  const tables = GROUPS.flatMap((group) => table(group.title, Object.values(group.settings)));
-  return `${[HEAD, ...table("The settings that most installations need", commonSettings()), ...tables].join("\n")}\n`;
+const MAIN_PAGE = "docs/reference/settings.md";
+const ADVANCED_PAGE = "docs/reference/advanced-settings.md";
+
+/** The path of the manual's page that describes a variable. It is the main page for a variable that is not a setting. */
+export function pageOfSetting(name: string): string {
+  return findSetting(name)?.advanced === true ? ADVANCED_PAGE : MAIN_PAGE;
 }
 
-function commonSettings(): readonly Setting[] {
-  const all = GROUPS.flatMap((group) => Object.values(group.settings));
-  return COMMON.map((name) => all.find((setting) => setting.name === name)!);
+/** The manual's two pages of settings, by their paths. */
+export function settingsPages(): ReadonlyMap<string, string> {
+  const common = COMMON.map((name) => findSetting(name)!);
+  const main = [MAIN_HEAD, ...table("The settings that most installations need", common)];
+  const advanced = [ADVANCED_HEAD];
+  for (const { title, settings } of GROUPS) {
+    const ordinary = Object.values(settings).filter((setting) => setting.advanced !== true);
+    const rare = Object.values(settings).filter((setting) => setting.advanced === true);
+    if (ordinary.length > 0) main.push(...table(title, ordinary));
+    if (rare.length > 0) advanced.push(...table(title, rare));
+    if (ordinary.length > 0 && rare.length > 0)
+      main.push("", `This group also has [advanced settings](advanced-settings.md#${anchorOf(title)}).`);
+  }
+  return new Map([
+    [MAIN_PAGE, `${main.join("\n")}\n`],
+    [ADVANCED_PAGE, `${advanced.join("\n")}\n`],
+  ]);
+}
+
+function findSetting(name: string): Setting | undefined {
+  return GROUPS.flatMap((group) => Object.values(group.settings)).find((setting) => setting.name === name);
+}
+
+function anchorOf(heading: string): string {
+  return heading
+    .toLowerCase()
+    .replaceAll(/[^\w -]/g, "")
+    .replaceAll(" ", "-");
 }
 
 const COMMON = [
@@ -109,11 +136,12 @@ function defaultCell(setting: Setting): string {
   return setting.default === "" ? "(empty)" : `\`${setting.default}\``;
 }
 
-const HEAD = `# Settings (environment variables)
+const MAIN_HEAD = `# Settings (environment variables)
 
 Every setting is an environment variable. The first two below are all that Weir needs, and most installations set only the twelve in
-the first table. The other tables list all settings by group. \`weir config\` shows the current values. This page is
-generated from \`lib/runtime/settings\` by \`npm run config -- --markdown\`.
+the first table. The other tables list by group the settings that you may have a reason to change. Timeouts, queues, pools and other
+limits whose defaults suit most installations are [advanced settings](advanced-settings.md). \`weir config\` shows the current values of all settings.
+This page is generated from \`lib/runtime/settings\` by \`npm run config -- --markdown\`.
 
 An empty variable counts as unset. Durations need a unit: \`250ms\`, \`30s\`, \`10m\`, \`24h\`, \`7d\`. So do sizes:
 \`1024B\`, \`512KiB\`, \`64MiB\`, \`1GiB\`. Lists are comma-separated. A process reads only the groups that it needs. If
@@ -121,3 +149,9 @@ any value is invalid, it lists all invalid values and does not start. It warns a
 and does not start if one looks like a misspelling of an unset setting that restricts access, such as \`WEIR_TENANTS_ONLY\`.
 
 The standard \`OTEL_\` variables are described in [telemetry.md](telemetry.md#opentelemetry-variables).`;
+
+const ADVANCED_HEAD = `# Advanced settings
+
+The defaults of these settings suit most installations. Change one only if an error, the [runbook](../operating/runbook.md) or a measurement
+points to it. [Settings](settings.md) has the other settings, and says how to write durations, sizes and lists.
+This page is generated from \`lib/runtime/settings\` by \`npm run config -- --markdown\`.`;

@@ -9,6 +9,7 @@ import {
   unknownVariables,
 } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
+import { pageOfSetting } from "#runtime/settings-page.ts";
 import { SETTINGS } from "#runtime/settings.ts";
 
 import { loadWebhookDefaults } from "../subscriptions/webhook-defaults.ts";
@@ -35,7 +36,7 @@ export function checkSettings(): Finding[] {
       check,
       status: "problem",
       message: `${name} ${problem}`,
-      remedy: `Set ${name} as docs/reference/settings.md describes. Checks that need it were skipped.`,
+      remedy: `Set ${name} as ${pageOfSetting(name)} describes. Checks that need it were skipped.`,
     }));
     return [...invalid, ...unknown];
   }

@@ -44,6 +44,18 @@ test("every link in the installed manual leads to a file of the package", () => 
   expect(links.filter(({ target }) => !isShipped(target.split("#")[0]!))).toEqual([]);
 });
 
+test("a link that is named after a setting leads to the page that describes the setting", () => {
+  const links = PAGES.flatMap((page) =>
+    Array.from(proseOf(page).matchAll(/\[`(WEIR_\w+)`\]\(([^)#]*settings\.md)/g), ([, name, target]) => ({
+      page,
+      name,
+      target: join(dirname(page), target!),
+    })),
+  );
+  expect(links).not.toEqual([]);
+  expect(links.filter(({ name, target }) => !read(target).includes(`\n| \`${name}\` |`))).toEqual([]);
+});
+
 test("every source file that a walk-through names exists", () => {
   const pages = PAGES.filter((page) => dirname(page) === "docs/internals/walkthroughs");
   const named = pages.flatMap((page) => proseOf(page).match(/(?<=`)[\w/.-]+\.(ts|py)(?=`)/g) ?? []);

@@ -21,6 +21,7 @@ export const ADMIN = defineGroup({
     },
     poolSize: {
       name: "WEIR_ADMIN_DATABASE_POOL",
+      advanced: true,
       schema: integer(1, 1_000),
       default: "4",
       unit: "connections",
@@ -29,6 +30,7 @@ export const ADMIN = defineGroup({
     },
     statementTimeoutMs: {
       name: "WEIR_ADMIN_STATEMENT_TIMEOUT",
+      advanced: true,
       schema: duration("100ms", "5m"),
       default: "5s",
       unit: "duration",
@@ -36,6 +38,7 @@ export const ADMIN = defineGroup({
     },
     concurrency: {
       name: "WEIR_ADMIN_CONCURRENCY",
+      advanced: true,
       schema: integer(1, 1_000),
       default: "8",
       unit: "calls",
@@ -43,6 +46,7 @@ export const ADMIN = defineGroup({
     },
     queue: {
       name: "WEIR_ADMIN_QUEUE",
+      advanced: true,
       schema: integer(0, 100_000),
       default: "16",
       unit: "calls",
@@ -50,6 +54,7 @@ export const ADMIN = defineGroup({
     },
     queueWaitMs: {
       name: "WEIR_ADMIN_QUEUE_WAIT",
+      advanced: true,
       schema: duration("0s", "1m"),
       default: "1s",
       unit: "duration",
@@ -57,6 +62,7 @@ export const ADMIN = defineGroup({
     },
     deadLetterScanMs: {
       name: "WEIR_DEAD_LETTER_SCAN_TIME",
+      advanced: true,
       schema: duration("10ms", "5m"),
       default: "5s",
       unit: "duration",

@@ -42,6 +42,7 @@ export const DATABASE = defineGroup({
     },
     poolSize: {
       name: "WEIR_DATABASE_POOL",
+      advanced: true,
       schema: integer(1, 1_000),
       default: "6",
       unit: "connections",
@@ -50,6 +51,7 @@ export const DATABASE = defineGroup({
     },
     connectTimeoutMs: {
       name: "WEIR_DATABASE_CONNECT_TIMEOUT",
+      advanced: true,
       schema: duration("100ms", "5m"),
       default: "5s",
       unit: "duration",
@@ -58,6 +60,7 @@ export const DATABASE = defineGroup({
     },
     statementTimeoutMs: {
       name: "WEIR_DATABASE_STATEMENT_TIMEOUT",
+      advanced: true,
       schema: duration("100ms", "1h"),
       default: "30s",
       unit: "duration",

@@ -7,6 +7,7 @@ export const DELIVERY = defineGroup({
   settings: {
     poolSize: {
       name: "WEIR_DELIVERY_DATABASE_POOL",
+      advanced: true,
       schema: integer(2, 1_000),
       default: "4",
       unit: "connections",
@@ -15,6 +16,7 @@ export const DELIVERY = defineGroup({
     },
     leaseMs: {
       name: "WEIR_DELIVERY_LEASE",
+      advanced: true,
       schema: duration("2s", "5m"),
       default: "15s",
       unit: "duration",
@@ -22,6 +24,7 @@ export const DELIVERY = defineGroup({
     },
     fastSlots: {
       name: "WEIR_DELIVERY_FAST_LANE",
+      advanced: true,
       schema: integer(1, 100_000),
       default: "2000",
       unit: "requests",
@@ -30,6 +33,7 @@ export const DELIVERY = defineGroup({
     },
     slowSlots: {
       name: "WEIR_DELIVERY_SLOW_LANE",
+      advanced: true,
       schema: integer(1, 100_000),
       default: "200",
       unit: "requests",
@@ -37,6 +41,7 @@ export const DELIVERY = defineGroup({
     },
     slowRequestMs: {
       name: "WEIR_DELIVERY_SLOW_AFTER",
+      advanced: true,
       schema: duration("50ms", "60s"),
       default: "5s",
       unit: "duration",
@@ -45,6 +50,7 @@ export const DELIVERY = defineGroup({
     },
     slowPerSecond: {
       name: "WEIR_DELIVERY_SLOW_RATE",
+      advanced: true,
       schema: integer(1, 100_000),
       default: "5",
       unit: "requests per second",
@@ -52,6 +58,7 @@ export const DELIVERY = defineGroup({
     },
     probeDelayMs: {
       name: "WEIR_CIRCUIT_PROBE_DELAY",
+      advanced: true,
       schema: duration("10ms", "24h"),
       default: "30s",
       unit: "duration",
@@ -60,6 +67,7 @@ export const DELIVERY = defineGroup({
     },
     maxProbeDelayMs: {
       name: "WEIR_CIRCUIT_MAX_PROBE_DELAY",
+      advanced: true,
       schema: duration("10ms", "24h"),
       default: "5m",
       unit: "duration",

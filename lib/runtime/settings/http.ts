@@ -54,6 +54,7 @@ export const HTTP = defineGroup({
     },
     headerTimeoutMs: {
       name: "WEIR_HEADER_TIMEOUT",
+      advanced: true,
       schema: duration("100ms", "10m"),
       default: "10s",
       unit: "duration",
@@ -61,6 +62,7 @@ export const HTTP = defineGroup({
     },
     requestTimeoutMs: {
       name: "WEIR_REQUEST_TIMEOUT",
+      advanced: true,
       schema: duration("100ms", "1h"),
       default: "30s",
       unit: "duration",
@@ -68,6 +70,7 @@ export const HTTP = defineGroup({
     },
     requestTimeoutMaxMs: {
       name: "WEIR_REQUEST_TIMEOUT_MAX",
+      advanced: true,
       schema: duration("100ms", "1h"),
       default: "2m",
       unit: "duration",
@@ -84,6 +87,7 @@ export const HTTP = defineGroup({
     },
     bodyMemoryBytes: {
       name: "WEIR_MAX_BODY_MEMORY",
+      advanced: true,
       schema: size("2MiB", "64GiB"),
       default: "256MiB",
       unit: "size",
@@ -92,6 +96,7 @@ export const HTTP = defineGroup({
     },
     maxHeaderBytes: {
       name: "WEIR_MAX_HEADER_SIZE",
+      advanced: true,
       schema: size("16KiB", "1MiB"),
       default: "128KiB",
       unit: "size",
@@ -100,6 +105,7 @@ export const HTTP = defineGroup({
     },
     maxConnections: {
       name: "WEIR_MAX_CONNECTIONS",
+      advanced: true,
       schema: integer(1, 1_000_000),
       default: "10000",
       unit: "connections",
@@ -107,6 +113,7 @@ export const HTTP = defineGroup({
     },
     maxStreams: {
       name: "WEIR_MAX_STREAMS",
+      advanced: true,
       schema: integer(1, 1_000_000),
       default: "6000",
       unit: "streams",
@@ -115,6 +122,7 @@ export const HTTP = defineGroup({
     },
     maxStreamDurationMs: {
       name: "WEIR_MAX_STREAM_DURATION",
+      advanced: true,
       schema: duration("1s", "30d"),
       default: "1h",
       unit: "duration",

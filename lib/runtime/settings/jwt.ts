@@ -117,6 +117,7 @@ export const JWT = defineGroup({
     },
     leewayMs: {
       name: "WEIR_JWT_LEEWAY",
+      advanced: true,
       schema: duration("0s", "10m"),
       default: "30s",
       unit: "duration",

@@ -15,6 +15,7 @@ export const LIMITS = defineGroup({
     },
     sourceBytes: {
       name: "WEIR_MAX_SOURCE_SIZE",
+      advanced: true,
       schema: size("1B", "1024B"),
       default: "1024B",
       unit: "size",
@@ -22,6 +23,7 @@ export const LIMITS = defineGroup({
     },
     subjectBytes: {
       name: "WEIR_MAX_SUBJECT_SIZE",
+      advanced: true,
       schema: size("1B", "1024B"),
       default: "1024B",
       unit: "size",
@@ -29,6 +31,7 @@ export const LIMITS = defineGroup({
     },
     idBytes: {
       name: "WEIR_MAX_ID_SIZE",
+      advanced: true,
       schema: size("1B", "512B"),
       default: "512B",
       unit: "size",
@@ -36,6 +39,7 @@ export const LIMITS = defineGroup({
     },
     typeBytes: {
       name: "WEIR_MAX_TYPE_SIZE",
+      advanced: true,
       schema: size("1B", "256B"),
       default: "256B",
       unit: "size",
@@ -43,6 +47,7 @@ export const LIMITS = defineGroup({
     },
     attributeNameBytes: {
       name: "WEIR_MAX_ATTRIBUTE_NAME_SIZE",
+      advanced: true,
       schema: size("1B", "256B"),
       default: "40B",
       unit: "size",
@@ -50,6 +55,7 @@ export const LIMITS = defineGroup({
     },
     attributeValueBytes: {
       name: "WEIR_MAX_ATTRIBUTE_SIZE",
+      advanced: true,
       schema: size("1B", "64KiB"),
       default: "4KiB",
       unit: "size",
@@ -57,6 +63,7 @@ export const LIMITS = defineGroup({
     },
     extensions: {
       name: "WEIR_MAX_EXTENSIONS",
+      advanced: true,
       schema: integer(0, 256),
       default: "64",
       unit: "attributes",
@@ -87,6 +94,7 @@ export const LIMITS = defineGroup({
     },
     batchEvents: {
       name: "WEIR_MAX_BATCH_EVENTS",
+      advanced: true,
       schema: integer(1, 1_000),
       default: "256",
       unit: "events",

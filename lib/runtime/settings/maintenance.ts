@@ -38,6 +38,7 @@ export const MAINTENANCE = defineGroup({
     },
     retentionGraceMs: {
       name: "WEIR_RETENTION_GRACE",
+      advanced: true,
       schema: duration("0s", "12h"),
       default: "1h",
       unit: "duration",
@@ -59,6 +60,7 @@ export const MAINTENANCE = defineGroup({
     },
     maxTablePartitions: {
       name: "WEIR_MAX_TABLE_PARTITIONS",
+      advanced: true,
       schema: integer(0, 1_300),
       default: "60",
       unit: "partitions",

@@ -84,6 +84,7 @@ export const OPENSEARCH = defineGroup({
     },
     indexDays: {
       name: "WEIR_OPENSEARCH_INDEX_DAYS",
+      advanced: true,
       schema: integer(1, 366),
       unit: "days",
       description:

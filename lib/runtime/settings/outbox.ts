@@ -48,6 +48,7 @@ export const OUTBOX = defineGroup({
     },
     batchSize: {
       name: "WEIR_OUTBOX_BATCH",
+      advanced: true,
       schema: integer(1, 5_000),
       default: "200",
       unit: "entries",
@@ -63,6 +64,7 @@ export const OUTBOX = defineGroup({
     },
     pollMs: {
       name: "WEIR_OUTBOX_POLL",
+      advanced: true,
       schema: duration("10ms", "1h"),
       default: "1s",
       unit: "duration",
@@ -71,6 +73,7 @@ export const OUTBOX = defineGroup({
     },
     retryDelayMs: {
       name: "WEIR_OUTBOX_RETRY_DELAY",
+      advanced: true,
       schema: duration("10ms", "60s"),
       default: "2s",
       unit: "duration",

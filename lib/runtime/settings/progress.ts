@@ -7,6 +7,7 @@ export const PROGRESS = defineGroup({
   settings: {
     pollMs: {
       name: "WEIR_PROGRESS_POLL",
+      advanced: true,
       schema: duration("50ms", "1m"),
       default: "1s",
       unit: "duration",
@@ -15,6 +16,7 @@ export const PROGRESS = defineGroup({
     },
     waits: {
       name: "WEIR_PROGRESS_WAITS",
+      advanced: true,
       schema: integer(0, 1_000_000),
       default: "10000",
       unit: "events",
@@ -23,6 +25,7 @@ export const PROGRESS = defineGroup({
     },
     nameWaits: {
       name: "WEIR_PROGRESS_NAME_WAITS",
+      advanced: true,
       schema: integer(0, 100_000),
       default: "1000",
       unit: "calls",

@@ -14,6 +14,7 @@ export const SEARCH = defineGroup({
     },
     poolSize: {
       name: "WEIR_READ_DATABASE_POOL",
+      advanced: true,
       schema: integer(1, 1_000),
       default: "8",
       unit: "connections",
@@ -29,6 +30,7 @@ export const SEARCH = defineGroup({
     },
     partialBudgetMs: {
       name: "WEIR_SEARCH_PARTIAL_BUDGET",
+      advanced: true,
       schema: duration("0s", "1m"),
       default: "500ms",
       unit: "duration",
@@ -37,6 +39,7 @@ export const SEARCH = defineGroup({
     },
     concurrency: {
       name: "WEIR_SEARCH_CONCURRENCY",
+      advanced: true,
       schema: integer(1, 1_000),
       default: "8",
       unit: "searches",
@@ -45,6 +48,7 @@ export const SEARCH = defineGroup({
     },
     queue: {
       name: "WEIR_SEARCH_QUEUE",
+      advanced: true,
       schema: integer(0, 100_000),
       default: "64",
       unit: "searches",
@@ -52,6 +56,7 @@ export const SEARCH = defineGroup({
     },
     queueWaitMs: {
       name: "WEIR_SEARCH_QUEUE_WAIT",
+      advanced: true,
       schema: duration("0s", "1m"),
       default: "1s",
       unit: "duration",
@@ -59,6 +64,7 @@ export const SEARCH = defineGroup({
     },
     exports: {
       name: "WEIR_SEARCH_EXPORTS",
+      advanced: true,
       schema: integer(1, 1_000),
       default: "4",
       unit: "exports",
@@ -67,6 +73,7 @@ export const SEARCH = defineGroup({
     },
     exportStatementTimeoutMs: {
       name: "WEIR_SEARCH_EXPORT_STATEMENT_TIMEOUT",
+      advanced: true,
       schema: duration("100ms", "1h"),
       default: "1m",
       unit: "duration",

@@ -15,6 +15,8 @@ export interface Setting {
   readonly unit: string;
   /** A description for operators. */
   readonly description: string;
+  /** Few operators have a reason to change it, so the manual lists it on a separate page. */
+  readonly advanced?: true;
   /** The value is never printed. */
   readonly secret?: true;
   /** It restricts access or protects a connection. While it is unset, a misspelling of it stops the start. */

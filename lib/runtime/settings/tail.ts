@@ -7,6 +7,7 @@ export const TAIL = defineGroup({
   settings: {
     streams: {
       name: "WEIR_TAIL_STREAMS",
+      advanced: true,
       schema: integer(1, 1_000_000),
       default: "5000",
       unit: "tails",
@@ -15,6 +16,7 @@ export const TAIL = defineGroup({
     },
     ringBytes: {
       name: "WEIR_TAIL_RING",
+      advanced: true,
       schema: size("1MiB", "16GiB"),
       default: "64MiB",
       unit: "size",
@@ -23,6 +25,7 @@ export const TAIL = defineGroup({
     },
     reads: {
       name: "WEIR_TAIL_READS",
+      advanced: true,
       schema: integer(1, 1_000),
       default: "3",
       unit: "reads",
@@ -31,6 +34,7 @@ export const TAIL = defineGroup({
     },
     statementTimeoutMs: {
       name: "WEIR_TAIL_STATEMENT_TIMEOUT",
+      advanced: true,
       schema: duration("100ms", "5m"),
       default: "10s",
       unit: "duration",

@@ -50,6 +50,7 @@ export const WEBHOOKS = defineGroup({
     },
     origin: {
       name: "WEIR_WEBHOOK_ORIGIN",
+      advanced: true,
       schema: text.refine(
         (name) => /^[a-z\d.-]{1,253}$/i.test(name),
         "must be a DNS name, such as events.example.com",

@@ -25,6 +25,7 @@ export const WORKERS = defineGroup({
     },
     persistGroup: {
       name: "WEIR_PERSIST_GROUP",
+      advanced: true,
       schema: eventLogName,
       default: "weir.persist.v1",
       unit: "consumer group",
@@ -32,6 +33,7 @@ export const WORKERS = defineGroup({
     },
     persistBatchRecords: {
       name: "WEIR_PERSIST_BATCH",
+      advanced: true,
       schema: integer(1, 10_000),
       default: "500",
       unit: "records",
@@ -39,6 +41,7 @@ export const WORKERS = defineGroup({
     },
     persistBatchWaitMs: {
       name: "WEIR_PERSIST_BATCH_WAIT",
+      advanced: true,
       schema: duration("0ms", "10s"),
       default: "250ms",
       unit: "duration",
@@ -47,6 +50,7 @@ export const WORKERS = defineGroup({
     },
     consumerStuckMs: {
       name: "WEIR_CONSUMER_STUCK",
+      advanced: true,
       schema: duration("40s", "1h"),
       default: "60s",
       unit: "duration",

@@ -38,6 +38,7 @@ export const DELIVERY_TOPICS = defineGroup({
     },
     partitions: {
       name: "WEIR_TOPIC_DELIVERY_PARTITIONS",
+      advanced: true,
       schema: integer(1, 1_000),
       default: "3",
       unit: "partitions",
@@ -46,6 +47,7 @@ export const DELIVERY_TOPICS = defineGroup({
     },
     maxDelayMs: {
       name: "WEIR_TOPIC_DELIVERY_MAX_DELAY",
+      advanced: true,
       schema: duration("1s", "3650d"),
       default: "7d",
       unit: "duration",

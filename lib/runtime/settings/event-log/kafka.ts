@@ -37,6 +37,7 @@ export const KAFKA = defineGroup({
   settings: {
     client: {
       name: "WEIR_KAFKA_CLIENT",
+      advanced: true,
       schema: oneOf("platformatic", "kafkajs"),
       default: "platformatic",
       unit: "word",
@@ -52,6 +53,7 @@ export const KAFKA = defineGroup({
     },
     clientId: {
       name: "WEIR_KAFKA_CLIENT_ID",
+      advanced: true,
       schema: eventLogName,
       default: "weir",
       unit: "text",
@@ -75,6 +77,7 @@ export const KAFKA = defineGroup({
     ...LOGIN_SETTINGS,
     connectTimeoutMs: {
       name: "WEIR_KAFKA_CONNECT_TIMEOUT",
+      advanced: true,
       schema: duration("100ms", "5m"),
       default: "3s",
       unit: "duration",
@@ -82,6 +85,7 @@ export const KAFKA = defineGroup({
     },
     requestTimeoutMs: {
       name: "WEIR_KAFKA_REQUEST_TIMEOUT",
+      advanced: true,
       schema: duration("1s", "5m"),
       default: "10s",
       unit: "duration",

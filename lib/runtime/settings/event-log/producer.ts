@@ -7,6 +7,7 @@ export const PRODUCER = defineGroup({
   settings: {
     queueRecords: {
       name: "WEIR_PRODUCER_QUEUE",
+      advanced: true,
       schema: integer(1, 1_000_000),
       default: "8192",
       unit: "records",
@@ -15,6 +16,7 @@ export const PRODUCER = defineGroup({
     },
     queueBytes: {
       name: "WEIR_PRODUCER_QUEUE_SIZE",
+      advanced: true,
       schema: size("2MiB", "16GiB"),
       default: "64MiB",
       unit: "size",
@@ -22,6 +24,7 @@ export const PRODUCER = defineGroup({
     },
     publishTimeoutMs: {
       name: "WEIR_PUBLISH_TIMEOUT",
+      advanced: true,
       schema: duration("100ms", "5m"),
       default: "10s",
       unit: "duration",
@@ -29,6 +32,7 @@ export const PRODUCER = defineGroup({
     },
     compression: {
       name: "WEIR_PRODUCER_COMPRESSION",
+      advanced: true,
       schema: oneOf("none", "gzip", "zstd"),
       default: "none",
       unit: "word",

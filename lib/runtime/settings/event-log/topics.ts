@@ -67,6 +67,7 @@ export const TOPICS = defineGroup({
     },
     deadLettersPartitions: {
       name: "WEIR_TOPIC_DEAD_LETTERS_PARTITIONS",
+      advanced: true,
       schema: integer(1, 1_000),
       default: "3",
       unit: "partitions",
