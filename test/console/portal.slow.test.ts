@@ -266,6 +266,20 @@ describe("what happened to a tenant's deliveries", () => {
     await countOf(name, DeliveryState.CANCELLED).toBe(1);
   });
 
+  it("includes a discard although the browser's clock is ahead", async () => {
+    const name = await addEndpoint("ahead", "Production", `${SITE}/hook`);
+    await operator().subscriptions.pauseSubscription({ name });
+    await send("ahead", PLACED, "ahead-1");
+    const page = await openPortal("ahead", `endpoint?name=${name}`);
+    await page.clock.setSystemTime(Date.now() + 30 * 60_000);
+    await button(page, "Discard waiting…").click();
+    await button(page, "Review plan").click();
+    await expectText(page, "We will discard 1 waiting delivery.");
+    await confirm(page, "discard", "Discard");
+    await expectText(page, "Discarded 1 delivery");
+    await button(page, "Undo…").waitFor();
+  });
+
   it("includes the header that must be entered again, and nothing is said to be sent", async () => {
     const name = await addEndpoint("moved", "Production", `${SITE}/hook`);
     const update = (value: { url?: string; headers?: Record<string, string> }, path: string) =>

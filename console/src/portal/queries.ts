@@ -25,16 +25,26 @@ export function useCatalogue() {
   });
 }
 
-/** An endpoint's latest recovery, if it has one. It is followed closely while it runs. */
-export function useLatestRecovery(endpoint: string | undefined): Recovery | undefined {
-  const { data } = useQuery({
+interface LatestRecovery {
+  readonly recovery: Recovery | undefined;
+  /** In epoch milliseconds, by the server's clock, from which the browser's may differ. */
+  readonly readAt: number;
+}
+
+/** An endpoint's latest recovery, if it has one. It is followed closely while it runs. Undefined until it has loaded. */
+export function useLatestRecovery(endpoint: string | undefined): LatestRecovery | undefined {
+  return useQuery({
     queryKey: ["latest-recovery", endpoint],
-    queryFn:
-      endpoint === undefined
-        ? skipToken
-        : ({ signal }) => api.deliveries.listRecoveries({ parent: endpoint, pageSize: 1 }, { signal }),
-    refetchInterval: ({ state }) =>
-      state.data?.recoveries[0]?.state === RecoveryState.RUNNING ? 1000 : 30_000,
-  });
-  return data?.recoveries[0];
+    queryFn: endpoint === undefined ? skipToken : ({ signal }) => readLatestRecovery(endpoint, signal),
+    refetchInterval: ({ state }) => (state.data?.recovery?.state === RecoveryState.RUNNING ? 1000 : 30_000),
+  }).data;
+}
+
+async function readLatestRecovery(parent: string, signal: AbortSignal): Promise<LatestRecovery> {
+  let readAt = Date.now();
+  const onHeader = (headers: Headers): void => {
+    readAt = Date.parse(headers.get("date") ?? "") || readAt;
+  };
+  const { recoveries } = await api.deliveries.listRecoveries({ parent, pageSize: 1 }, { signal, onHeader });
+  return { recovery: recoveries[0], readAt };
 }

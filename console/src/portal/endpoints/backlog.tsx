@@ -15,7 +15,7 @@ import { TypeTree } from "./type-tree.tsx";
 
 /** Why neither can start for an endpoint now, or undefined if they can. */
 export function useBusyReason(endpoint: Subscription | undefined): string | undefined {
-  const latest = useLatestRecovery(endpoint?.name);
+  const latest = useLatestRecovery(endpoint?.name)?.recovery;
   if (endpoint === undefined) return "Choose an endpoint first.";
   if (latest?.state !== RecoveryState.RUNNING) return undefined;
   const work = latest.mode === RecoveryMode.CANCEL ? "deliveries are discarded" : "missed events are queued";

@@ -20,9 +20,10 @@ const SHOWN_AFTER_END_MS = 15 * 60_000;
 
 /** How far sending an endpoint what it missed, or discarding, has come, while that runs and for a while afterwards. */
 export function ResendProgress({ endpoint }: { readonly endpoint: Subscription }) {
-  const recovery = useLatestRecovery(endpoint.name);
-  if (recovery === undefined) return null;
-  if (recovery.endTime && Date.now() - toMs(recovery.endTime) > SHOWN_AFTER_END_MS) return null;
+  const latest = useLatestRecovery(endpoint.name);
+  if (latest?.recovery === undefined) return null;
+  const { recovery, readAt } = latest;
+  if (recovery.endTime && readAt - toMs(recovery.endTime) > SHOWN_AFTER_END_MS) return null;
   return (
     <div className="stack" role="status">
       {recovery.state === RecoveryState.RUNNING ? (
