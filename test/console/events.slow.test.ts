@@ -155,6 +155,34 @@ test("a group of a statistic leads to the events that were counted, whatever the
   await untilTotal(page, 2);
 });
 
+test("the events of a group say that newer ones are left out, until the user asks for those", async () => {
+  const event = { source: "/drilled" };
+  await store(suite.weir, [event]);
+  const page = await openEvents({ filter: "source = /drilled", stats: "1", by: "type" });
+  await page.getByRole("table", { name: "Groups" }).getByRole("link").click();
+  await untilTotal(page, 1);
+  await store(suite.weir, [event]);
+
+  await page.getByRole("switch", { name: "Live" }).click();
+  await page.getByTestId("tail-status").getByText("Connected").waitFor();
+  await store(suite.weir, [{ ...event, subject: "arrived-live" }]);
+  await page.getByText("arrived-live").first().waitFor();
+
+  await page.goBack();
+  await untilTotal(page, 1);
+  await page.getByText(/Events that Weir received after .+ are left out/).waitFor();
+  await screenshot(page, "events-as-of");
+  await button(page, "Include them").click();
+  await untilTotal(page, 3);
+
+  await page.goBack();
+  await untilTotal(page, 1);
+  await page.getByRole("button", { name: "Time range" }).click();
+  await button(page, "Last hour").click();
+  await untilTotal(page, 3);
+  expect(param(page, "asof")).toBeNull();
+});
+
 test("a chart of a statistic draws the highest series or those that are chosen, above exact totals", async () => {
   // The busier a route is, the faster it is.
   const requests = Array.from({ length: 14 }, (_, route) =>

@@ -109,7 +109,7 @@ export default function EventsPage() {
           className="live-switch"
           role="switch"
           aria-checked={view.isLive}
-          onClick={() => setParams({ live: view.isLive ? undefined : "1" })}
+          onClick={() => setParams({ live: view.isLive ? undefined : "1", asof: undefined })}
         >
           Live
         </Button>
@@ -117,6 +117,7 @@ export default function EventsPage() {
       {readableTypes && (
         <Notice tone="neutral">Your token can read only these types: {readableTypes.join(", ")}</Notice>
       )}
+      {view.asOf !== "" && <AsOfNotice asOf={view.asOf} />}
       {problem !== undefined ? (
         <EmptyState icon={SearchX} title="Correct the search to see events">
           <Message text={problem} />
@@ -156,6 +157,20 @@ export default function EventsPage() {
         {isSending && <SendToDialog view={view} onClose={() => setSending(false)} />}
       </Suspense>
     </Page>
+  );
+}
+
+function AsOfNotice({ asOf }: { readonly asOf: string }) {
+  const ms = Date.parse(asOf);
+  const action = (
+    <Button size="small" onClick={() => setParams({ asof: undefined })}>
+      Include them
+    </Button>
+  );
+  return (
+    <Notice tone="neutral" action={action}>
+      Events that Weir received after {Number.isNaN(ms) ? asOf : <Time value={ms} />} are left out.
+    </Notice>
   );
 }
 

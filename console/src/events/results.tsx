@@ -156,7 +156,9 @@ function NoResults({ view, beforeFirstEvent }: ResultsProps) {
         <Button onClick={() => setParams({ filter: undefined })}>Clear the filter</Button>
       )}
       {view.from !== "all" && (
-        <Button onClick={() => setParams({ from: "all", to: undefined })}>Search all time</Button>
+        <Button onClick={() => setParams({ from: "all", to: undefined, asof: undefined })}>
+          Search all time
+        </Button>
       )}
     </div>
   );

@@ -6,7 +6,7 @@ import { printFilter } from "#core/filter/print.ts";
 import { and } from "#core/filter/text.ts";
 import { microsOf, timeBounds } from "#core/filter/time-bounds.ts";
 import { type Comparison, type Filter } from "#core/filter/tree.ts";
-import { LIVE_FROM, rangedFilter, type View } from "./view.ts";
+import { LIVE_FROM, rangedFilter, receivedBy, type View } from "./view.ts";
 
 const MILLION = 1_000_000n;
 
@@ -22,7 +22,7 @@ export interface Selection {
  * its recovery agree with the search. A recovery needs a start, so "all time" begins in 1970.
  */
 export function selectionOf(view: View, now: number): Selection {
-  const [own, ranged] = [parse(view.filter), parse(rangedFilter(view))];
+  const [own, ranged] = [parse(and(view.filter, receivedBy(view.asOf))), parse(rangedFilter(view))];
   const { from = 0n, before } = ranged ? timeBounds(ranged, now) : {};
   return {
     filter: printFilter(own && withAbsoluteTimes(own, now)),
@@ -33,7 +33,8 @@ export function selectionOf(view: View, now: number): Selection {
 
 /**
  * The view that keeps showing what `view` showed at the time `now`. It has no relative times, and leaves out the events
- * that were received later. An invalid view is returned as it is, so that its error stays the same.
+ * that were received later. An invalid view is returned as it is, so that its error stays the same. So is one that
+ * would then exceed the limits of a filter.
  */
 export function viewAsOf(view: View, now: number): View {
   if (!parseFilter(rangedFilter(view)).ok) return view;
@@ -46,13 +47,15 @@ export function viewAsOf(view: View, now: number): View {
   const absolute = printFilter(own && withAbsoluteTimes(own, now));
   // The user's own spelling stays if it has no relative time.
   const filter = absolute === printFilter(own) ? view.filter : absolute;
-  return {
+  const fixed = {
     ...view,
-    filter: and(filter, `receive_time <= "${new Date(now).toISOString()}"`),
+    filter,
+    asOf: Date.parse(view.asOf) <= now ? view.asOf : new Date(now).toISOString(),
     from: toAbsolute(view.isLive ? LIVE_FROM : view.from),
     to: view.isLive ? "" : toAbsolute(view.to),
     isLive: false,
   };
+  return parseFilter(rangedFilter(fixed)).ok ? fixed : view;
 }
 
 function parse(text: string): Filter | undefined {

@@ -67,7 +67,8 @@ export default function SendToDialog({ view, onClose }: SendToDialogProps) {
             "Range",
             <>
               <Range {...request} />
-              {!selection.until && "on, including new events"}
+              {!selection.until &&
+                (view.asOf === "" ? "on, including those that came after the search" : "on")}
             </>,
           ],
           ["Search", selection.filter && <code>{selection.filter}</code>],

@@ -41,8 +41,8 @@ interface StatsResultProps {
  */
 export function StatsResult({ stats, query, view, now }: StatsResultProps) {
   const { by = [], latest } = query;
-  const { filter, from, to } = viewAsOf(view, now);
-  const others = { ...viewParamsOf(useParams()), from, to, live: undefined };
+  const { filter, from, to, asOf } = viewAsOf(view, now);
+  const others = { ...viewParamsOf(useParams()), from, to, asof: asOf, live: undefined };
   const [shown, setShown] = useState(GROUPS_PER_STEP);
   const { groups } = stats;
   const names = valueNamesOf(query);

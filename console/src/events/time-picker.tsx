@@ -63,7 +63,7 @@ export function TimePicker({ view }: { readonly view: View }) {
     <Popover label="Time range" trigger={trigger}>
       {(close) => {
         const choose = (start: string, end: string): void => {
-          setParams({ from: start, to: end === "now" ? undefined : end });
+          setParams({ from: start, to: end === "now" ? undefined : end, asof: undefined });
           close();
         };
         return (

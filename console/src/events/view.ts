@@ -8,6 +8,8 @@ export interface View {
   readonly from: string;
   /** Empty for no upper limit. */
   readonly to: string;
+  /** Events that were received after this RFC 3339 time are left out. Empty for no limit. */
+  readonly asOf: string;
   readonly isLive: boolean;
   readonly isOldestFirst: boolean;
   /** Fields in filter syntax. */
@@ -21,7 +23,7 @@ export const DEFAULT_COLUMNS: readonly string[] = ["severity", "type", "source",
 export const LIVE_FROM = "now-15m";
 
 const MAX_COLUMNS = 20;
-const VIEW_PARAMS = new Set(["filter", "from", "to", "live", "order", "columns"]);
+const VIEW_PARAMS = new Set(["filter", "from", "to", "asof", "live", "order", "columns"]);
 
 /** The parameters of a query string that describe its view, without those of a dialog that is open over it. */
 export function viewParamsOf(params: URLSearchParams): Record<string, string> {
@@ -36,6 +38,7 @@ export function viewOf(params: URLSearchParams): View {
     filter: params.get("filter") ?? "",
     from: params.get("from") ?? "now-24h",
     to: params.get("to") ?? "",
+    asOf: params.has("live") ? "" : (params.get("asof") ?? ""),
     isLive: params.has("live"),
     isOldestFirst: params.get("order") === "oldest",
     columns: [...new Set(columns)].slice(0, MAX_COLUMNS),
@@ -43,7 +46,7 @@ export function viewOf(params: URLSearchParams): View {
 }
 
 /** The view's filter together with its time range. */
-export function rangedFilter({ filter, from, to, isLive }: View): string {
+export function rangedFilter({ filter, from, to, asOf, isLive }: View): string {
   // Appending to an invalid filter would change the error, or even make it valid.
   if (problemsOf(filter).length > 0) return filter;
   if (isLive) return and(filter, `time >= ${LIVE_FROM}`);
@@ -52,7 +55,13 @@ export function rangedFilter({ filter, from, to, isLive }: View): string {
     filter,
     from === "all" ? "" : `time >= ${literal(from)}`,
     to === "" ? "" : `time < ${literal(to)}`,
+    receivedBy(asOf),
   );
+}
+
+/** The condition for a view's `asOf`, which is empty if that is. */
+export function receivedBy(asOf: string): string {
+  return asOf === "" ? "" : `receive_time <= ${quote(asOf)}`;
 }
 
 /** The query string of the last visit to the Events page, to which the Event page returns. */

@@ -37,6 +37,7 @@ export default function EventsPage() {
       ...viewOf(params),
       filter: and(type && equals("type", type), typed),
       from: params.get("from") ?? "all",
+      asOf: "",
       columns: COLUMNS,
     }),
     [params, type, typed],
