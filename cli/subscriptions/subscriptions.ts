@@ -2,7 +2,7 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
-import { describeRetried, isHeld } from "../../lib/frontend/deliveries/backlog.ts";
+import { describeRetried, isBackingOff } from "../../lib/frontend/deliveries/backlog.ts";
 import {
   countDroppedByDeletion,
   describeExpired,
@@ -287,7 +287,7 @@ async function retryNow({ client, options, print }: Context<SelectionOptions>, i
   if (response.waitingFor === "") return;
   // The retry has succeeded, and its token may lack the scope to read.
   const read = await client.subscriptions.getSubscription({ name: subscription }).catch(() => undefined);
-  if (read?.subscription && isHeld(read.subscription))
+  if (read?.subscription && isBackingOff(read.subscription))
     process.stderr.write(`To end that wait now, run: weir subscriptions resume ${subscription}\n`);
 }
 

@@ -1,6 +1,6 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
-import { CLOSED_CIRCUIT, withoutStaleHolds } from "#core/deliveries/circuit.ts";
+import { CLOSED_CIRCUIT, withoutStaleWaits } from "#core/deliveries/circuit.ts";
 import { describeFailure, HIDDEN_CLIENT_ERROR, withoutReceiverText } from "#core/deliveries/delivery.ts";
 import { describeMissingKey } from "#core/deliveries/misconfiguration.ts";
 import { CONDITIONS } from "#core/subscriptions/condition.ts";
@@ -128,7 +128,7 @@ function toHealthMessage(
 ): MessageInitShape<typeof SubscriptionHealthSchema> {
   const { subscription, queue, failures, missingKey, backlog, failed, countLimit, catchUp, lateness } = view;
   const lastErrorAt = failures?.lastErrorAt ?? null;
-  const circuit = withoutStaleHolds(queue.circuit ?? CLOSED_CIRCUIT, Date.now());
+  const circuit = withoutStaleWaits(queue.circuit ?? CLOSED_CIRCUIT, Date.now());
   const { holdUntil = 0, retriesHeldUntil = 0 } = circuit;
   const nextProbeAt = circuit.state === "CLOSED" ? 0 : Math.max(holdUntil, retriesHeldUntil);
   return {

@@ -3,7 +3,7 @@ import {
   type CircuitSettings,
   CLOSED_CIRCUIT,
   nextCircuit,
-  withoutStaleHolds,
+  withoutStaleWaits,
 } from "#core/deliveries/circuit.ts";
 import { type Attempt, describeFailure } from "#core/deliveries/delivery.ts";
 import { isOwnEvent } from "#core/own-events.ts";
@@ -38,7 +38,7 @@ export function createEndpointHealth(
   let circuit = stored ?? CLOSED_CIRCUIT;
   const health = {
     get circuit() {
-      return withoutStaleHolds(circuit, clock());
+      return withoutStaleWaits(circuit, clock());
     },
     failure: undefined as string | undefined,
     disable: undefined as string | undefined,

@@ -21,7 +21,7 @@ import { toast } from "../ui/toast.tsx";
 import { CancelDialog } from "./cancel-dialog.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { ExpectationText } from "./expectations/summary.tsx";
-import { describeHoldWith, readAfterRetry } from "./hold.tsx";
+import { describeQueueWaitWith, readAfterRetry } from "./queue-wait.tsx";
 import { subscriptionLabel } from "./names.ts";
 import { PauseButton } from "./pause-button.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
@@ -102,8 +102,8 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
 /** Makes a subscription's retries due, and returns what to tell the user. */
 async function retryWaiting(name: string): Promise<string> {
   const retried = await api.deliveries.retryWaitingDeliveries({ subscription: name });
-  const hold = describeHoldWith(await readAfterRetry(name), "To end the wait, use Send now.");
-  return describeRetried({ ...retried, waitingFor: hold || retried.waitingFor });
+  const wait = describeQueueWaitWith(await readAfterRetry(name), "To end the wait, use Send now.");
+  return describeRetried({ ...retried, waitingFor: wait || retried.waitingFor });
 }
 
 function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {

@@ -26,7 +26,7 @@ import { DeliveryPayload, useEventOf } from "./delivery-payload.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { DismissButton } from "./expectations/follow-ups.tsx";
 import { subscriptionLabel, subscriptionOf } from "./names.ts";
-import { HoldNotice, SendNowButton } from "./hold.tsx";
+import { QueueWaitNotice, SendNowButton } from "./queue-wait.tsx";
 import { retry, RetryButton } from "./retry-button.tsx";
 
 const WRITE = "subscriptions.write";
@@ -56,7 +56,7 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
     >
       {notes && <Notice tone="neutral">{notes}</Notice>}
       {current && !current.endTime && (
-        <HoldNotice subscription={owner} action={<SendNowButton name={subscription} />} />
+        <QueueWaitNotice subscription={owner} action={<SendNowButton name={subscription} />} />
       )}
       <Loaded query={query}>
         {({ delivery }) => delivery && <Panels delivery={delivery} receiver={receiver} />}

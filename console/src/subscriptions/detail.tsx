@@ -11,7 +11,7 @@ import {
   SubscriptionService,
   SubscriptionState,
 } from "#gen/weir/v1/subscription_pb.ts";
-import { isHeld } from "#frontend/deliveries/backlog.ts";
+import { isBackingOff } from "#frontend/deliveries/backlog.ts";
 import { hasDeliveries, isExpectation } from "#frontend/deliveries/expectations.ts";
 import { tenantIdIn } from "#sdk/index.ts";
 import { LIVE } from "../admin/clients.ts";
@@ -30,7 +30,7 @@ import { DeliveryFilters } from "./deliveries.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { ExpectationStats, ExpectationText } from "./expectations/summary.tsx";
 import { FollowUpFilter, FollowUps } from "./expectations/follow-ups.tsx";
-import { SendNowButton } from "./hold.tsx";
+import { SendNowButton } from "./queue-wait.tsx";
 import { subscriptionLabel } from "./names.ts";
 import { Recoveries } from "./recoveries.tsx";
 import { Settings } from "./settings.tsx";
@@ -178,7 +178,7 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
   return (
     <ConditionNotice
       subscription={subscription}
-      action={isHeld(subscription) && <SendNowButton name={subscription.name} />}
+      action={isBackingOff(subscription) && <SendNowButton name={subscription.name} />}
     >
       {health?.failingSince && destinationOf(subscription).isPush && "Tests do not count. "}
       {Boolean(health?.failed) && "Use Recover to send the failed deliveries again. "}

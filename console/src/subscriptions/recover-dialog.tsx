@@ -10,7 +10,7 @@ import { plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { HoldNotice } from "./hold.tsx";
+import { QueueWaitNotice } from "./queue-wait.tsx";
 import { subscriptionLabel } from "./names.ts";
 import {
   AllowRepeats,
@@ -125,7 +125,7 @@ export function RecoveryPlan({ request: initial, onClose }: RecoveryPlanProps) {
         <>
           <TenantNotice name={name}>Its endpoint will get these events, however old they are.</TenantNotice>
           <PlanSummary plan={plan} />
-          <HoldNotice subscription={data?.subscription} />
+          <QueueWaitNotice subscription={data?.subscription} />
           {request.mode === RecoveryMode.UNDO_CANCEL && !request.cancellation && (
             <Notice tone="neutral">{UNDO_SKIPS}</Notice>
           )}

@@ -15,7 +15,7 @@ import { Badge, EmptyState, Notice, type Tone } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
-import { HoldNotice, SendNowButton } from "./hold.tsx";
+import { QueueWaitNotice, SendNowButton } from "./queue-wait.tsx";
 import { RecoveryPlan } from "./recover-dialog.tsx";
 import { actionOf, isUndoable, Range, RecoverySummary, undoOf } from "./recovery.tsx";
 
@@ -81,7 +81,7 @@ export function Recoveries({ parent, subscription }: RecoveriesProps) {
     <>
       {latest && isUndoable(latest) && <Cancelled recovery={latest} state={subscription?.state} />}
       {latest && !isCancellation && (
-        <HoldNotice subscription={subscription} action={<SendNowButton name={parent} />} />
+        <QueueWaitNotice subscription={subscription} action={<SendNowButton name={parent} />} />
       )}
       {running && (
         <Notice

@@ -5,7 +5,7 @@ import { type Delivery } from "#gen/weir/v1/delivery_pb.ts";
 import { notesOn } from "#frontend/deliveries/notes.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
-import { describeHoldWith, readAfterRetry } from "./hold.tsx";
+import { describeQueueWaitWith, readAfterRetry } from "./queue-wait.tsx";
 import { subscriptionOf } from "./names.ts";
 
 interface RetryButtonProps extends Pick<ComponentProps<typeof ActionButton>, "size" | "variant"> {
@@ -35,6 +35,7 @@ export async function retry(name: string): Promise<string> {
   const { delivery, warnings } = await api.deliveries.retryDelivery({ name });
   if (delivery?.deadlineTime) return ["Weir will look for the follow-up again.", ...warnings].join(" ");
   const remedy = "To end the wait, use Send now on the delivery's page.";
-  const wait = describeHoldWith(await readAfterRetry(subscriptionOf(name)), remedy) || delivery?.waitingFor;
+  const wait =
+    describeQueueWaitWith(await readAfterRetry(subscriptionOf(name)), remedy) || delivery?.waitingFor;
   return ["The delivery is queued.", wait, ...warnings].filter(Boolean).join(" ");
 }

@@ -5,7 +5,7 @@ import {
   type CircuitInput,
   CLOSED_CIRCUIT,
   nextCircuit,
-  withoutStaleHolds,
+  withoutStaleWaits,
 } from "./circuit.ts";
 
 const SETTINGS = { probeDelayMs: 30_000, maxProbeDelayMs: 300_000 };
@@ -74,8 +74,8 @@ describe("a circuit", () => {
 
   it("does not wait an hour longer after the clock is set back by an hour", () => {
     const throttled = after(CLOSED_CIRCUIT, { ...THROTTLED, now: 3_600_000 });
-    expect(withoutStaleHolds(throttled, 3_590_000).holdUntil).toBe(3_601_000);
-    expect(withoutStaleHolds(throttled, 0).holdUntil).toBeUndefined();
+    expect(withoutStaleWaits(throttled, 3_590_000).holdUntil).toBe(3_601_000);
+    expect(withoutStaleWaits(throttled, 0).holdUntil).toBeUndefined();
     expect(after(throttled, THROTTLED).holdUntil).toBe(2_000);
   });
 

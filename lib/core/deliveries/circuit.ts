@@ -7,7 +7,10 @@ import { type AttemptOutcome } from "./delivery.ts";
 /** While a circuit is open, only probes are sent. */
 export type CircuitState = "CLOSED" | "OPEN";
 
-/** A webhook's circuit breaker. It is stored, so another worker can take over. Times are milliseconds since 1970. */
+/**
+ * A webhook's circuit breaker. It is stored as JSON, so that another worker can take over, and its fields must keep their
+ * names. Times are milliseconds since 1970.
+ */
 export interface Circuit {
   readonly state: CircuitState;
   /** The deliveries whose first attempt has failed since the last success. */
@@ -58,7 +61,7 @@ const FAILURES_TO_OPEN = 5;
 const BACKLOG_FAILURES_TO_OPEN = 1_000;
 /**
  * While at most this many deliveries have failed, their events may be at fault and the endpoint healthy. So a
- * failed probe holds back only retries, and the next new delivery is sent as a probe without a further wait.
+ * failed probe delays only retries, and the next new delivery is sent as a probe without a further wait.
  */
 const FEW_FAILURES = 12;
 /** The shortest wait when throttled. It doubles each time in a row, because a throttled request uses no attempt. */
@@ -68,7 +71,7 @@ const MIN_THROTTLE_MS = 1_000;
 export const MAX_CLOCK_SKEW_MS = 60_000;
 
 /** Ends the waits that began after `now`. The clock has been set back since, and they would last that much too long. */
-export function withoutStaleHolds(circuit: Circuit, now: number): Circuit {
+export function withoutStaleWaits(circuit: Circuit, now: number): Circuit {
   if ((circuit.heldAt ?? 0) <= now + MAX_CLOCK_SKEW_MS) return circuit;
   return { ...circuit, holdUntil: undefined, retriesHeldUntil: undefined, heldAt: undefined };
 }
@@ -80,7 +83,7 @@ export function nextCircuit(
   settings: CircuitSettings,
   now: number,
 ): Circuit {
-  const next = afterOutcome(withoutStaleHolds(circuit, now), input, settings, now);
+  const next = afterOutcome(withoutStaleWaits(circuit, now), input, settings, now);
   return (next.holdUntil ?? next.retriesHeldUntil) === undefined ? next : { ...next, heldAt: now };
 }
 

@@ -36,8 +36,8 @@ export const CANCELLATION_INCOMPLETE =
 export const UNDO_SKIPS =
   "An undo skips events that the subscription's filter no longer matches. To get those back, widen that filter first.";
 
-/** Whether an active subscription holds back its deliveries because of its endpoint's responses. Resuming it ends that hold. */
-export function isHeld({ condition }: Subscription): boolean {
+/** Whether an active subscription's deliveries wait, because its circuit is open or its endpoint is throttling. Resuming it ends the wait. */
+export function isBackingOff({ condition }: Subscription): boolean {
   return condition?.code === "CIRCUIT_OPEN" || condition?.code === "THROTTLED";
 }
 

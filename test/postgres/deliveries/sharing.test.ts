@@ -229,7 +229,7 @@ describe("with a limit", () => {
     const destination = { kind: "webhook", url: "https://example.com" } as Destination;
     const queue = await createQueue(db, { destination });
     await queue.store({ a: 0 });
-    async function claimIfHeldAt(heldAt: number) {
+    async function claimIfThrottledAt(heldAt: number) {
       const circuit = { state: "CLOSED", heldAt, holdUntil: heldAt + 30 * MINUTE };
       await db.pool.query("update delivery.queue set circuit = $2 where subscription = $1", [
         queue.key,
@@ -238,7 +238,7 @@ describe("with a limit", () => {
       const claimed = await claimQueues(db, { workerId: "a", leaseMs: MINUTE }, [queue.key]);
       return [claimed.length, await queue.locked(findObstacle)];
     }
-    expect(await claimIfHeldAt(Date.now())).toEqual([0, "THROTTLED"]);
-    expect(await claimIfHeldAt(Date.now() + 60 * MINUTE)).toEqual([1, null]);
+    expect(await claimIfThrottledAt(Date.now())).toEqual([0, "THROTTLED"]);
+    expect(await claimIfThrottledAt(Date.now() + 60 * MINUTE)).toEqual([1, null]);
   });
 });

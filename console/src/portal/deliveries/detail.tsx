@@ -15,7 +15,7 @@ import { useParams } from "../../lib/url-state.ts";
 import { AttemptList } from "../../subscriptions/attempt.tsx";
 import { DeliveryBadge } from "../../subscriptions/deliveries.tsx";
 import { webhookOf } from "../../subscriptions/destinations/kinds.ts";
-import { describeHold, readAfterRetry } from "../../subscriptions/hold.tsx";
+import { describeQueueWait, readAfterRetry } from "../../subscriptions/queue-wait.tsx";
 import { subscriptionOf } from "../../subscriptions/names.ts";
 import { Details } from "../../ui/details.tsx";
 import { Notice } from "../../ui/feedback.tsx";
@@ -137,6 +137,6 @@ async function retry(name: string): Promise<string> {
   await api.deliveries.retryDelivery({ name });
   const endpoint = await readAfterRetry(subscriptionOf(name));
   const isStopped = endpoint !== undefined && endpoint.state !== SubscriptionState.ACTIVE;
-  const wait = isStopped ? "Nothing is sent until you resume the endpoint." : describeHold(endpoint);
+  const wait = isStopped ? "Nothing is sent until you resume the endpoint." : describeQueueWait(endpoint);
   return `The delivery is queued. ${wait}`.trim();
 }

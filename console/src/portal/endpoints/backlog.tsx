@@ -2,7 +2,7 @@ import { useState } from "react";
 
 import { RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { HoldNotice, SendNowButton } from "../../subscriptions/hold.tsx";
+import { QueueWaitNotice, SendNowButton } from "../../subscriptions/queue-wait.tsx";
 import { useRangeFields } from "../../subscriptions/recovery-fields.tsx";
 import { Details } from "../../ui/details.tsx";
 import { Time } from "../../ui/time.tsx";
@@ -51,5 +51,5 @@ export function ScopeSummary({ scope, sinceLabel }: { readonly scope: Scope; rea
 /** Says why an endpoint's queued deliveries are held back, if they are, and offers to send them. */
 export function EndpointHold({ endpoint }: { readonly endpoint: Subscription | undefined }) {
   const action = <IfWritable>{endpoint && <SendNowButton name={endpoint.name} />}</IfWritable>;
-  return <HoldNotice subscription={endpoint} action={action} />;
+  return <QueueWaitNotice subscription={endpoint} action={action} />;
 }

@@ -8,7 +8,7 @@ import { api } from "../../admin/clients.ts";
 import { Choices, OptionsDialog } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";
 import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
-import { describeHold } from "../../subscriptions/hold.tsx";
+import { describeQueueWait } from "../../subscriptions/queue-wait.tsx";
 import {
   AllowRepeats,
   needsRepeats,
@@ -214,7 +214,7 @@ function PlanDialog({ endpoint, mode, scope, discard, onBack, onClose }: PlanDia
   function findProblem(): string | undefined {
     if (plan.data === undefined) return "The events have not been counted yet.";
     if (!hasWork && waiting === 0n)
-      return missingCredentials === "" ? "There is nothing to send." : describeHold(endpoint);
+      return missingCredentials === "" ? "There is nothing to send." : describeQueueWait(endpoint);
     return needsRepeats(plan.data) && !allowRepeats
       ? "Accept the repeats, or choose a later start."
       : undefined;
@@ -232,7 +232,7 @@ function PlanDialog({ endpoint, mode, scope, discard, onBack, onClose }: PlanDia
       onClose={onClose}
     >
       <ScopeSummary scope={scope} sinceLabel={discard ? "Discarded at" : WORDS[mode].since} />
-      {missingCredentials !== "" && <Notice tone="warning">{describeHold(endpoint)}</Notice>}
+      {missingCredentials !== "" && <Notice tone="warning">{describeQueueWait(endpoint)}</Notice>}
       <div className="stack" role="status">
         <Loaded query={plan}>
           {({ recovery, truncated, planToken }) => (

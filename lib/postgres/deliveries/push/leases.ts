@@ -11,7 +11,7 @@ import { selectList } from "../../db/select-list.ts";
 import { IS_HELD } from "../../restores/hold.ts";
 import { deliveryWorkers, subscriptions } from "../../schema/tables/deliveries.ts";
 import { EXPECTS_FOLLOW_UPS, IS_PUSH } from "../../schema/destination.ts";
-import { holdEnd } from "../../schema/circuit.ts";
+import { waitEnd } from "../../schema/circuit.ts";
 import { firstDueOf } from "../../schema/delivery-lookups.ts";
 import { IS_IN_RANGE, QUEUE_RANGES } from "../../schema/queue-starts.ts";
 import { UNANNOUNCED } from "../../subscriptions/failures.ts";
@@ -57,8 +57,8 @@ export const HAS_MAX_AGE = "retry ? 'maxAgeMs' and deleted_at is null";
 // outlasts a fresh one was written before the clock went back, so it counts as expired.
 const IS_CLAIMABLE = `
   (owner = $1 or lease_until is null or lease_until not between clock_timestamp() and ${leaseEnd("$2")})
-  and ${holdEnd("holdUntil", "$3::float8")} <= $3
-  and (${holdEnd("retriesHeldUntil", "$3::float8")} <= $3 or (select true ${unattempted("queue.subscription")} limit 1))
+  and ${waitEnd("holdUntil", "$3::float8")} <= $3
+  and (${waitEnd("retriesHeldUntil", "$3::float8")} <= $3 or (select true ${unattempted("queue.subscription")} limit 1))
   and (select ${IS_SENDABLE} from delivery.subscription where key = queue.subscription)`;
 
 const SUBSCRIPTION_COLUMNS = selectList<PushSubscription>({

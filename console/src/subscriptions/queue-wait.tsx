@@ -2,7 +2,7 @@ import { FastForward } from "lucide-react";
 import { type ReactNode } from "react";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { isHeld } from "#frontend/deliveries/backlog.ts";
+import { isBackingOff } from "#frontend/deliveries/backlog.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
 import { IS_PORTAL } from "../api/environment.ts";
@@ -11,16 +11,16 @@ import { zone } from "../lib/preferences.ts";
 import { Notice } from "../ui/feedback.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 
-// Missing credentials, an open circuit, or a wait that the endpoint has asked for hold back every delivery. A retry or a recovery only queues
+// Every delivery waits while credentials are missing, the circuit is open, or the endpoint is throttling. A retry or a recovery only queues
 // deliveries, so it must not seem to have sent them.
 
-/** Says why a subscription holds back its deliveries, and until when. Returns "" if it does not. */
-export function describeHold(subscription: Subscription | undefined): string {
+/** Says why all of a subscription's deliveries wait, and until when. Returns "" if they do not. */
+export function describeQueueWait(subscription: Subscription | undefined): string {
   if (subscription === undefined) return "";
   const missing = destinationOf(subscription).missingCredentials;
   if (missing !== "")
     return `Nothing is sent until you edit the ${IS_PORTAL ? "endpoint" : "subscription"} to enter these credentials again or remove them: ${missing}.`;
-  if (!isHeld(subscription)) return "";
+  if (!isBackingOff(subscription)) return "";
   const { holdTime, nextProbeTime } = subscription.health ?? {};
   if (subscription.condition?.code === "THROTTLED") {
     const until = holdTime ? ` until ${formatTime(holdTime, zone.get())}` : "";
@@ -32,10 +32,10 @@ export function describeHold(subscription: Subscription | undefined): string {
     : `The circuit is open, so deliveries wait until a probe succeeds. The next probe is due ${when}.`;
 }
 
-/** Like {@link describeHold}, followed by `remedy` if Send now would end the hold. */
-export function describeHoldWith(subscription: Subscription | undefined, remedy: string): string {
-  const text = describeHold(subscription);
-  return subscription && isHeld(subscription) ? `${text} ${remedy}` : text;
+/** Like {@link describeQueueWait}, followed by `remedy` if Send now would end the wait. */
+export function describeQueueWaitWith(subscription: Subscription | undefined, remedy: string): string {
+  const text = describeQueueWait(subscription);
+  return subscription && isBackingOff(subscription) ? `${text} ${remedy}` : text;
 }
 
 /** Reads a subscription after a retry. The retry has succeeded, so a failure of this read only returns undefined. */
@@ -44,7 +44,7 @@ export async function readAfterRetry(name: string): Promise<Subscription | undef
   return response?.subscription;
 }
 
-/** Ends a subscription's hold. */
+/** Closes a subscription's circuit, and ends its throttling. */
 export function SendNowButton({ name }: { readonly name: string }) {
   return (
     <ActionButton
@@ -60,17 +60,17 @@ export function SendNowButton({ name }: { readonly name: string }) {
   );
 }
 
-interface HoldNoticeProps {
+interface QueueWaitNoticeProps {
   readonly subscription: Subscription | undefined;
   readonly action?: ReactNode;
 }
 
-/** Explains a subscription's hold, if it has one. It shows `action` only if Send now would end the hold. */
-export function HoldNotice({ subscription, action }: HoldNoticeProps) {
-  const text = describeHold(subscription);
+/** Explains why all of a subscription's deliveries wait, if they do. It shows `action` only if Send now would end the wait. */
+export function QueueWaitNotice({ subscription, action }: QueueWaitNoticeProps) {
+  const text = describeQueueWait(subscription);
   return (
     text !== "" && (
-      <Notice tone="warning" action={subscription && isHeld(subscription) && action}>
+      <Notice tone="warning" action={subscription && isBackingOff(subscription) && action}>
         {text}
       </Notice>
     )
