@@ -7,7 +7,6 @@ import { type EventLog } from "#event-log/log.ts";
 import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { describeConflict } from "#event-store/log-choice.ts";
 import { migrate, prepareStore, recordLog } from "#event-store/setup.ts";
-import { acknowledgeSkipsOfEarlierReleases } from "#postgres/accounting/unacknowledged-skips.ts";
 import { DISK_REMEDY } from "#postgres/db/health/disk.ts";
 import { classify, FULL_DISK, isDiskFull, isOutOfSlots, isStopped } from "#postgres/db/errors.ts";
 import { isUnverified } from "#postgres-client/client.ts";
@@ -161,10 +160,6 @@ function prepareTopics(
       if (logKind !== "postgres" && (await isCopy(db.pool)) && (await admin.hasTopic(topic)))
         return log.info("This database is a copy, so the topics were left as they are");
       await eventLog.ensureTopics(log, { isVerbose: true });
-      await acknowledgeSkipsOfEarlierReleases(db, async () => ({
-        topic,
-        starts: await admin.logRanges(topic),
-      }));
     },
   );
 }

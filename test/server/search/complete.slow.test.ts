@@ -2,10 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { deleteAccountingRows } from "#postgres/accounting/retention.ts";
-import {
-  acknowledgeSkipsOfEarlierReleases,
-  countSkippedRecords,
-} from "#postgres/accounting/unacknowledged-skips.ts";
+import { countSkippedRecords } from "#postgres/accounting/unacknowledged-skips.ts";
 
 import { createWeirClient, type WeirClient } from "../../../sdk/index.ts";
 import { runCli } from "../../support/cli/status.ts";
@@ -103,7 +100,7 @@ test("an acknowledgement covers the skips so far, also what a rewind leaves of t
   await cli(...ACKNOWLEDGE.split(" "));
 });
 
-test("a skip still counts after the log has deleted its records, unless that happened before the upgrade", async () => {
+test("a skip still counts after the log has deleted its records", async () => {
   const { weir } = site;
   await using db = openDatabase(weir.databaseUrl);
   // The log begins at 0, so it has only the records of the last skip.
@@ -115,20 +112,8 @@ test("a skip still counts after the log has deleted its records, unless that hap
     [weir.group, weir.topic],
   );
   const log = { topic: weir.topic, starts: new Map([[0, { start: 0n }]]) };
-  const upgrade = async (ago: string) => {
-    const migration = "name like '%acknowledged_skips%'";
-    await sql(weir, `update migration.applied set applied_at = now() - $1::interval where ${migration}`, [
-      ago,
-    ]);
-    await acknowledgeSkipsOfEarlierReleases(db, async () => log);
-  };
-
-  await upgrade("1 day");
   await deleteAccountingRows(db, { cutoff: new Date(), events: log, deadLetters: log }, NEVER);
   expect(await countSkippedRecords(db, NEVER)).toBe(13n);
   expect((await skipNote())!.detail).toContain("The event log still has 1 of them.");
-
-  await upgrade("10 minutes");
-  expect(await countSkippedRecords(db, NEVER)).toBe(3n);
   await expectEveryTokenToGet("/rewound", { complete: false, mayBeLost: true });
 });
