@@ -20,8 +20,7 @@ import { parseTarget } from "./restart-target.ts";
 
 interface Options extends ConnectionOptions {
   readonly to?: string;
-  /** Set by --dry-run too. */
-  readonly plan?: true;
+  readonly dryRun?: true;
   readonly yes?: true;
   readonly watch?: true;
   readonly wait?: number;
@@ -86,7 +85,9 @@ export function define(command: WeirCommand): void {
     .exitCodes(EXIT_CODES);
 
   const watch = new Option("--watch", "refresh every second until Ctrl-C, even across server outages");
-  const plan = new Option("--dry-run, --plan", "show what would change, and change nothing");
+  const dryRun = new Option("--dry-run", "show what would change, and change nothing");
+  // The manual of 0.14.0 has this spelling.
+  const plan = new Option("--plan").implies({ dryRun: true }).hideHelp();
   const yes = new Option("--yes", "do not ask for confirmation");
   const to = new Option("--to <target>", "where the consumer group resumes (required; see below)");
   const wait = new Option(
@@ -108,7 +109,6 @@ export function define(command: WeirCommand): void {
       (context, group = "") =>
         run({
           ...context,
-          options: { ...context.options, dryRun: context.options.plan },
           group,
           name: `consumers/${encodeURIComponent(group)}`,
           waitSeconds: context.options.wait ?? DEFAULT_WAIT_SECONDS,
@@ -133,13 +133,13 @@ export function define(command: WeirCommand): void {
   add(
     "restart <group>",
     "Reset offsets: move a consumer group backwards or forwards in the event log, after showing the plan",
-    [to, plan, yes, wait],
+    [to, dryRun, plan, yes, wait],
     restart,
   ).addHelpText("after", TARGETS_HELP);
   add(
     "clear-checkpoints <group>",
     "Delete a stopped consumer group's checkpoints, so that it next starts from its committed offsets",
-    [plan, yes],
+    [dryRun, plan, yes],
     clearCheckpoints,
   );
 }

@@ -28,7 +28,7 @@ import {
   type RecoveryResponse,
   type Selection,
 } from "./recover.ts";
-import { describeExactCommand, planOption, type ReviewedPlan } from "./reviewed-plan.ts";
+import { describeExactCommand, planTokenOption, type ReviewedPlan } from "./reviewed-plan.ts";
 import { addTenantOption, type Context, handle, subscriptionName, WRITE_SCOPE } from "./subcommand.ts";
 
 /** What to do before a cancellation starts. */
@@ -71,11 +71,11 @@ export function defineCancel(group: WeirCommand): void {
       new Option(
         "--overdue",
         "the deliveries whose expected follow-up has not come by their deadline",
-      ).conflicts(["filter", "since", "until", "all", "pause", "stopRecovery", "plan"]),
+      ).conflicts(["filter", "since", "until", "all", "pause", "stopRecovery", "planToken"]),
     )
     .option("--pause", "pause the subscription first. It stays paused")
     .option("--stop-recovery", "stop the subscription's running recovery first")
-    .addOption(planOption());
+    .addOption(planTokenOption());
   handle(withPlanOptions(command), `${WRITE_SCOPE}, and events.read to cancel many`, cancel, {
     1: "not confirmed, or the cancellation is incomplete because the event log cannot be reached",
   });
@@ -91,7 +91,14 @@ async function cancel(context: Context<CancelOptions>, target: string): Promise<
       "Give a delivery's name, or a subscription with --filter, --since, --until or --all.",
     );
   }
-  if (isBulk || options.overdue || options.pause || options.stopRecovery || options.dryRun || options.plan)
+  if (
+    isBulk ||
+    options.overdue ||
+    options.pause ||
+    options.stopRecovery ||
+    options.dryRun ||
+    options.planToken
+  )
     throw new UsageError("These options need a subscription. To cancel one delivery, give only its name.");
   const { delivery, warnings } = await client.deliveries.cancelDelivery({ name: target });
   await print([delivery!], describeDelivery(delivery!));
@@ -101,7 +108,7 @@ async function cancel(context: Context<CancelOptions>, target: string): Promise<
 async function cancelMany(context: Context<CancelOptions>, name: string): Promise<number> {
   const { client, options } = context;
   const { filter = "", since, until, all = false } = options;
-  const request = { subscription: name, filter, since, until, all, planToken: options.plan ?? "" };
+  const request = { subscription: name, filter, since, until, all, planToken: options.planToken ?? "" };
   const count = () => client.deliveries.cancelDeliveries({ ...request, dryRun: true }, PLAN_CALL);
   // Also with --yes, so that a request that is rejected or selects nothing pauses nothing.
   let plan = await count();

@@ -9,7 +9,7 @@ import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { formatCount } from "../output/progress.ts";
 import { describeRecovery } from "./format.ts";
-import { describeExactCommand, planOption, type ReviewedPlan } from "./reviewed-plan.ts";
+import { describeExactCommand, planTokenOption, type ReviewedPlan } from "./reviewed-plan.ts";
 import { addSelectionOptions, selectionOf, type SelectionOptions } from "./selection.ts";
 import { addTenantOption, type Context, EXPOSE_SCOPES, handle, subscriptionName } from "./subcommand.ts";
 
@@ -89,7 +89,7 @@ export function defineRecover(group: WeirCommand): void {
         .default("failed"),
     )
     .option("--allow-repeats", "let --mode missing send events again whose deliveries are no longer kept")
-    .addOption(planOption())
+    .addOption(planTokenOption())
     .option("--dry-run", "only show the plan, even with --yes")
     .option("--yes", "start the recovery");
   handle(command, EXPOSE_SCOPES, recover);
@@ -153,7 +153,7 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
       mode: request.mode,
       dryRun: isPlan,
       filter: filter ?? "",
-      planToken: options.plan ?? "",
+      planToken: options.planToken ?? "",
     };
     if (selection !== undefined) {
       // With --failed-since, --until is a time of finishing too.

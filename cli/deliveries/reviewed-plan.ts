@@ -5,15 +5,15 @@ import { formatTimestamp, type Timestamp } from "../command/time.ts";
 
 // `cancel` and `recover` can end after showing a plan. They then print a second command, which keeps to that plan.
 
-/** The option that {@link planOption} adds. */
+/** The option that {@link planTokenOption} adds. */
 export interface ReviewedPlan {
-  readonly plan?: string;
+  readonly planToken?: string;
 }
 
 /** The option that passes on a plan's token. */
-export function planOption(): Option {
+export function planTokenOption(): Option {
   const description = "keep to an earlier plan. The plan prints the whole command, with this token";
-  return new Option("--plan <token>", description).argParser((token) => {
+  return new Option("--plan-token <token>", description).argParser((token) => {
     // An unset shell variable must not select more than was reviewed.
     if (token === "") throw new InvalidArgumentError("The token is empty.");
     return token;
@@ -39,5 +39,5 @@ export function describeExactCommand(
     if (value === true) return [flag];
     return [flag, typeof value === "string" ? shellWord(value) : formatTimestamp(value)];
   });
-  return `To carry out exactly this plan, run: weir deliveries ${subcommand} ${recovery!.subscription} ${words.join(" ")} --plan ${planToken} --yes\n`;
+  return `To carry out exactly this plan, run: weir deliveries ${subcommand} ${recovery!.subscription} ${words.join(" ")} --plan-token ${planToken} --yes\n`;
 }

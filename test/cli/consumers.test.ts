@@ -96,7 +96,7 @@ test("a rejected command names the command to use instead, and prints no buf cur
   const unconfirmed = await run("restart", group, "--to", "latest");
   for (const { stderr } of [resumed, unconfirmed, await run("show", "nobody")])
     expect(stderr).not.toContain("buf curl");
-  expect((await run("restart", group, "--to", "latest", "--plan")).stderr).toContain("buf curl");
+  expect((await run("restart", group, "--to", "latest", "--dry-run")).stderr).toContain("buf curl");
 });
 
 test("an action superseded while it waits exits with 1, and reports the new desired state", async () => {
@@ -131,7 +131,7 @@ test("an action cancelled while it waits still takes effect, and the audit trail
 
 test("a restart shows its plan, and needs confirmation or --yes", async () => {
   // A log that is new to the group is read in full, but nothing counts as reread.
-  expect((await run("restart", group, "--to", "earliest", "--plan")).stdout).toMatch(
+  expect((await run("restart", group, "--to", "earliest", "--dry-run")).stdout).toMatch(
     /^ +0 +- +0 +\+ 2 from a new log$[^]*^Another 2 will be read from logs that are new to the group\.$/m,
   );
   const plan = await run("restart", group, "--to", "0=1", "--plan");
@@ -158,9 +158,9 @@ test("a call that times out exits with 3, but with 1 if it was only for a plan",
   expect(await runAt(url)).toMatchObject({ code: 3 });
   expect(await runAt(url, "pause", group)).toMatchObject({ code: 3 });
   for (const args of [
-    ["restart", group, "--to", "earliest", "--plan"],
+    ["restart", group, "--to", "earliest", "--dry-run"],
     ["restart", group, "--to", "earliest", "--yes"],
-    ["clear-checkpoints", group, "--plan"],
+    ["clear-checkpoints", group, "--dry-run"],
   ])
     expect(await runAt(url, ...args)).toMatchObject({ code: 1, stderr: expect.stringContaining("failed") });
   server.close();
@@ -191,7 +191,7 @@ test.for([
 });
 
 test("exits with 2 and explains invalid arguments", async () => {
-  const wrong = await run("restart", group, "--to", "0=9,7=0", "--plan");
+  const wrong = await run("restart", group, "--to", "0=9,7=0", "--dry-run");
   expect(wrong).toMatchObject({ code: 2 });
   expect(wrong.stderr).toMatch(/explicit\.offsets\[0\]\.offset: .*\n.*explicit\.offsets\[1\]\.partition: /);
   for (const [args, message] of [
@@ -209,7 +209,7 @@ test(
   async () => {
     // A request that would be rejected fails before the prompt.
     await run("start", group, "--wait", "0");
-    expect((await run("clear-checkpoints", group, "--plan")).stderr).toContain("is not stopped");
+    expect((await run("clear-checkpoints", group, "--dry-run")).stderr).toContain("is not stopped");
     await run("stop", group, "--wait", "0");
     const restart = ["restart", group, "--to", "earliest"];
     const clear = ["clear-checkpoints", group];

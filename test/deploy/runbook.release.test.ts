@@ -12,7 +12,7 @@ const RUNBOOK = read("../docs/operating/runbook.md").replace(
 const CONSUMER_GROUPS = read("../docs/operating/consumer-groups.md");
 const BLOCKS = [...(RUNBOOK + CONSUMER_GROUPS).matchAll(/^```(sh|sql)\n([^]*?)^```/gm)];
 /** The commands that ask for confirmation on a terminal. */
-const ASKS = /^weir (consumers restart|outbox requeue) (?!.*--plan)/;
+const ASKS = /^weir (consumers restart|outbox requeue) (?!.*--dry-run)/;
 
 test("the commands and SQL of the runbook and the page on consumer groups run as written, in order", async () => {
   await using demo = await startDemo();

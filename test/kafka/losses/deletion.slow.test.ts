@@ -72,7 +72,7 @@ test("records that Kafka deletes unread are reported until the loss is acknowled
   await broker.deleteRecords(weir.topic, 0, 16n);
   await broker.deleteRecords(weir.topic, 1, 2n);
   expect((await readStatus(weir)).problems["events topic"]).toContain("up to 8 so far");
-  const plan = await group("restart", "--to", "stored", "--plan");
+  const plan = await group("restart", "--to", "stored", "--dry-run");
   expect(plan).toMatch(/6 lost\n.*2 lost[^]*deleted up to 8 records that Weir had not stored/);
   expect(await unacknowledged()).toEqual([]);
   await group("restart", "--to", "stored", "--yes");
