@@ -28,4 +28,13 @@ export const INTENDED_BREAKS: readonly IntendedBreak[] = [
       },
     ],
   },
+  {
+    step: "`ListProblems` is gone",
+    api: [
+      'Previously present RPC "ListProblems" on service "StatusService" was deleted.',
+      'Previously present message "ListProblemsRequest" was deleted from file.',
+      'Previously present message "ListProblemsResponse" was deleted from file.',
+      'Previously present message "Problem" was deleted from file.',
+    ],
+  },
 ];

@@ -61,7 +61,6 @@ export {
   FindingSeverity,
   type GetStatusResponse,
   type PartSummary,
-  type Problem,
   StatusService,
 } from "./gen/weir/admin/v1/status_pb.ts";
 export { Provider } from "./gen/weir/v1/signature_pb.ts";
@@ -97,7 +96,7 @@ export interface WeirAdminClient {
    * `sources.read` or `sources.write`.
    */
   readonly sources: Client<typeof SourceService>;
-  /** Reports Weir's health and current problems: getStatus and listProblems. */
+  /** Reports Weir's health and current problems: getStatus. */
   readonly status: Client<typeof StatusService>;
 }
 

@@ -27,7 +27,7 @@ export interface Check {
   readonly run: (signal: AbortSignal) => Promise<StatusFinding[] | Report>;
   /** The scope that a caller needs to see its result. The default is admin.read. */
   readonly scope?: "admin.read" | "subscriptions.read" | "sources.read";
-  /** Whether it finds stopped work. ListProblems runs only these. */
+  /** Whether it finds stopped work. These checks share the summary "progress". */
   readonly isProgress?: boolean;
   /** Whether it relies on what workers write, as all checks of progress do. It would blame them if PostgreSQL rejects writes. */
   readonly needsWrites?: boolean;

@@ -10,17 +10,14 @@ import {
 } from "#gen/weir/admin/v1/status_pb.ts";
 import { detailOf } from "#runtime/finding.ts";
 import { createSemaphore } from "#runtime/semaphore.ts";
-import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { callerOf, hasScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { capacityReached, createLimiter } from "../rpc/admin-limiter.ts";
 import { fromOptionalMicros } from "../rpc/mappers.ts";
 import { type Check } from "./checks.ts";
-import { rejectsWrites } from "./dependencies.ts";
-import { type StatusFinding, toReport } from "./finding.ts";
+import { type StatusFinding } from "./finding.ts";
 import { type Judge, NEEDS_POSTGRES } from "./judge.ts";
-import { checkPostgres } from "./postgresql.ts";
 
 const SEVERITIES = {
   problem: FindingSeverity.PROBLEM,
@@ -60,37 +57,10 @@ export function createStatusService(
       if (unconfirmed && findings.length === 0) throw unconfirmed;
       return { findings, summaries: [...status.summaries] };
     },
-    listProblems: (_request, call) =>
-      context.adminLimiter(call, async (signal) => ({
-        problems: (await findStoppedWork(context, checks, signal)).map(
-          ({ check, title, lastError, ...text }) => ({
-            part: check,
-            title,
-            detail: lastError === undefined ? detailOf(text) : `${lastError} ${detailOf(text)}`,
-          }),
-        ),
-      })),
   };
 }
 
 type PartFinding = StatusFinding & { readonly check: string };
-
-/** Unlike a judgement, it rejects if PostgreSQL is unavailable or a check fails. */
-async function findStoppedWork(
-  { adminDatabase, config }: ServerContext,
-  checks: readonly Check[],
-  signal: AbortSignal,
-): Promise<PartFinding[]> {
-  const causes = withParts("postgresql", await checkPostgres(adminDatabase, eventLogKind(config)));
-  if (causes.some(rejectsWrites)) return causes;
-  const found = Promise.all(
-    checks
-      .filter(({ isProgress }) => isProgress)
-      .map(async ({ name, run }) => withParts(name, toReport(await run(signal)).findings)),
-  );
-  // Without free slots, a check that needs a new connection fails.
-  return [...causes, ...(await (causes.length > 0 ? found.catch(() => []) : found)).flat()];
-}
 
 function toFindingMessage(finding: PartFinding): FindingMessage {
   const { code, resource, title, check, status, message, remedy, actions = [], lastError = "" } = finding;

@@ -67,12 +67,12 @@ test("offsets that cannot be read are skipped at first, and a problem after a mi
   expect(await readRows(weir)).toMatchObject({
     progress: expect.stringMatching(/^skipped: storing not checked/),
   });
-  expect((await status.listProblems({})).problems).toEqual([]);
+  expect((await readStatus(weir)).problems).toEqual({});
 
   await expect
     .poll(async () => (await readStatus(weir)).problems["storing"], soon)
     .toMatch(/^Storing could not be checked\. Last error: Fetching the offsets/);
-  expect((await status.listProblems({})).problems).toMatchObject([{ part: "storing" }]);
+  expect((await status.getStatus({})).findings).toContainEqual(expect.objectContaining({ part: "storing" }));
   await queryOnce(weir.databaseUrl, "alter table event_log.hidden rename to assignment");
   expect(await readRows(weir)).toMatchObject({ progress: "ok: no work has stopped" });
 });

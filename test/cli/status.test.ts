@@ -7,7 +7,13 @@ import { findOldTransactions } from "#postgres/accounting/old-transactions.ts";
 import { SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createWeirAdminClient, FindingActionKind, Provider, type WeirAdminClient } from "../../sdk/admin.ts";
+import {
+  createWeirAdminClient,
+  FindingActionKind,
+  FindingSeverity,
+  Provider,
+  type WeirAdminClient,
+} from "../../sdk/admin.ts";
 import { checkKeys } from "../../server/keys/check.ts";
 import { checkVacuum } from "../../server/status/vacuum.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
@@ -41,8 +47,14 @@ afterAll(async () => {
   await fixture[Symbol.asyncDispose]();
 });
 
-const parts = async (): Promise<string[]> =>
-  (await admin.status.listProblems({})).problems.map(({ part }) => part);
+/** The parts whose work has stopped. The fixture lacks some workers, which other parts report. */
+async function parts(): Promise<string[]> {
+  const { findings } = await admin.status.getStatus({});
+  const problems = findings.filter(({ severity }) => severity === FindingSeverity.PROBLEM);
+  return problems
+    .map(({ part }) => part)
+    .filter((part) => !/^(server$|consumers\/|subscriptions\/)/.test(part));
+}
 
 describe("with workers that do not deliver", () => {
   const stack = new AsyncDisposableStack();

@@ -22,7 +22,7 @@ test.each<[string, (weir: WeirClient) => Promise<unknown>]>([
   ["consume", (weir) => weir.consume("invoices", () => {})],
   ["eventTypes", (weir) => weir.eventTypes.listEventTypes({})],
   ["tenants", (weir) => weir.tenants.listTenants({})],
-  ["admin", async (weir) => (await weir.admin()).status.listProblems({})],
+  ["admin", async (weir) => (await weir.admin()).status.getStatus({})],
 ])("%s uses the options fetch and transport", async (_, call) => {
   await expect(call(createWeirClient({ ...options, fetch: refuse }))).rejects.toThrow("replaced");
   await expect(call(createWeirClient({ ...options, transport }))).rejects.toThrow("replaced");

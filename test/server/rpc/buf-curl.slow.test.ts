@@ -164,7 +164,6 @@ const METHODS: Readonly<Record<string, MethodCase>> = {
   "weir.admin.v1.AccountingService/GetStorage": [{}, { bytes: expect.stringMatching(/^[1-9]/) as string }],
   "weir.admin.v1.AccountingService/AcknowledgeLoss": [{}, {}],
   "weir.admin.v1.StatusService/GetStatus": [{}, {}],
-  "weir.admin.v1.StatusService/ListProblems": [{}, {}],
   "weir.admin.v1.DeadLetterAdminService/GetDeadLetterDepth": [{}, { total: "1", letterTopicRecords: "1" }],
   "weir.admin.v1.DeadLetterAdminService/ListDeadLetters": [
     { reason: "UNKNOWN_MODE" },

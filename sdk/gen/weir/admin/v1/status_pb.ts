@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/status.proto.
  */
 export const file_weir_admin_v1_status: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0ImwKEUdldFN0YXR1c1Jlc3BvbnNlEigKCGZpbmRpbmdzGAEgAygLMhYud2Vpci5hZG1pbi52MS5GaW5kaW5nEi0KCXN1bW1hcmllcxgCIAMoCzIaLndlaXIuYWRtaW4udjEuUGFydFN1bW1hcnkiiwIKB0ZpbmRpbmcSDAoEY29kZRgBIAEoCRIwCghzZXZlcml0eRgCIAEoDjIeLndlaXIuYWRtaW4udjEuRmluZGluZ1NldmVyaXR5EhAKCHJlc291cmNlGAMgASgJEg0KBXRpdGxlGAQgASgJEg4KBmRldGFpbBgFIAEoCRISCgpsYXN0X2Vycm9yGAYgASgJEgwKBHBhcnQYByABKAkSKQoFc2luY2UYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2V4cGxhbmF0aW9uGAkgASgJEi0KB2FjdGlvbnMYCiADKAsyHC53ZWlyLmFkbWluLnYxLkZpbmRpbmdBY3Rpb24icwoNRmluZGluZ0FjdGlvbhIPCgdwdXJwb3NlGAEgASgJEg8KB2NvbW1hbmQYAiABKAkSLgoEa2luZBgDIAEoDjIgLndlaXIuYWRtaW4udjEuRmluZGluZ0FjdGlvbktpbmQSEAoIcmVzb3VyY2UYBCABKAkiPAoLUGFydFN1bW1hcnkSDAoEcGFydBgBIAEoCRIOCgZkZXRhaWwYAiABKAkSDwoHc2tpcHBlZBgDIAEoCCIVChNMaXN0UHJvYmxlbXNSZXF1ZXN0IkAKFExpc3RQcm9ibGVtc1Jlc3BvbnNlEigKCHByb2JsZW1zGAEgAygLMhYud2Vpci5hZG1pbi52MS5Qcm9ibGVtIjYKB1Byb2JsZW0SDAoEcGFydBgBIAEoCRINCgV0aXRsZRgCIAEoCRIOCgZkZXRhaWwYAyABKAkq6AIKEUZpbmRpbmdBY3Rpb25LaW5kEiMKH0ZJTkRJTkdfQUNUSU9OX0tJTkRfVU5TUEVDSUZJRUQQABIcChhGSU5ESU5HX0FDVElPTl9LSU5EX1ZJRVcQARInCiNGSU5ESU5HX0FDVElPTl9LSU5EX1ZJRVdfUkVDT1ZFUklFUxACEhwKGEZJTkRJTkdfQUNUSU9OX0tJTkRfRURJVBADEh4KGkZJTkRJTkdfQUNUSU9OX0tJTkRfUkVTVU1FEAQSIQodRklORElOR19BQ1RJT05fS0lORF9SRVRSWV9OT1cQBRIfChtGSU5ESU5HX0FDVElPTl9LSU5EX1JFQ09WRVIQBhIeChpGSU5ESU5HX0FDVElPTl9LSU5EX0NBTkNFTBAHEiUKIUZJTkRJTkdfQUNUSU9OX0tJTkRfUkVTRVRfT0ZGU0VUUxAIEh4KGkZJTkRJTkdfQUNUSU9OX0tJTkRfREVMRVRFEAkqigEKD0ZpbmRpbmdTZXZlcml0eRIgChxGSU5ESU5HX1NFVkVSSVRZX1VOU1BFQ0lGSUVEEAASHAoYRklORElOR19TRVZFUklUWV9QUk9CTEVNEAESHAoYRklORElOR19TRVZFUklUWV9XQVJOSU5HEAISGQoVRklORElOR19TRVZFUklUWV9OT1RFEAMyiQIKDVN0YXR1c1NlcnZpY2USiwEKCUdldFN0YXR1cxIfLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVxdWVzdBogLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVzcG9uc2UiO5ACAYrnGAphZG1pbi5yZWFk6ucYEnN1YnNjcmlwdGlvbnMucmVhZOrnGAxzb3VyY2VzLnJlYWTw5xgBEmoKDExpc3RQcm9ibGVtcxIiLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVxdWVzdBojLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkYgZwcm90bzM", [file_google_protobuf_timestamp, file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0ImwKEUdldFN0YXR1c1Jlc3BvbnNlEigKCGZpbmRpbmdzGAEgAygLMhYud2Vpci5hZG1pbi52MS5GaW5kaW5nEi0KCXN1bW1hcmllcxgCIAMoCzIaLndlaXIuYWRtaW4udjEuUGFydFN1bW1hcnkiiwIKB0ZpbmRpbmcSDAoEY29kZRgBIAEoCRIwCghzZXZlcml0eRgCIAEoDjIeLndlaXIuYWRtaW4udjEuRmluZGluZ1NldmVyaXR5EhAKCHJlc291cmNlGAMgASgJEg0KBXRpdGxlGAQgASgJEg4KBmRldGFpbBgFIAEoCRISCgpsYXN0X2Vycm9yGAYgASgJEgwKBHBhcnQYByABKAkSKQoFc2luY2UYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2V4cGxhbmF0aW9uGAkgASgJEi0KB2FjdGlvbnMYCiADKAsyHC53ZWlyLmFkbWluLnYxLkZpbmRpbmdBY3Rpb24icwoNRmluZGluZ0FjdGlvbhIPCgdwdXJwb3NlGAEgASgJEg8KB2NvbW1hbmQYAiABKAkSLgoEa2luZBgDIAEoDjIgLndlaXIuYWRtaW4udjEuRmluZGluZ0FjdGlvbktpbmQSEAoIcmVzb3VyY2UYBCABKAkiPAoLUGFydFN1bW1hcnkSDAoEcGFydBgBIAEoCRIOCgZkZXRhaWwYAiABKAkSDwoHc2tpcHBlZBgDIAEoCCroAgoRRmluZGluZ0FjdGlvbktpbmQSIwofRklORElOR19BQ1RJT05fS0lORF9VTlNQRUNJRklFRBAAEhwKGEZJTkRJTkdfQUNUSU9OX0tJTkRfVklFVxABEicKI0ZJTkRJTkdfQUNUSU9OX0tJTkRfVklFV19SRUNPVkVSSUVTEAISHAoYRklORElOR19BQ1RJT05fS0lORF9FRElUEAMSHgoaRklORElOR19BQ1RJT05fS0lORF9SRVNVTUUQBBIhCh1GSU5ESU5HX0FDVElPTl9LSU5EX1JFVFJZX05PVxAFEh8KG0ZJTkRJTkdfQUNUSU9OX0tJTkRfUkVDT1ZFUhAGEh4KGkZJTkRJTkdfQUNUSU9OX0tJTkRfQ0FOQ0VMEAcSJQohRklORElOR19BQ1RJT05fS0lORF9SRVNFVF9PRkZTRVRTEAgSHgoaRklORElOR19BQ1RJT05fS0lORF9ERUxFVEUQCSqKAQoPRmluZGluZ1NldmVyaXR5EiAKHEZJTkRJTkdfU0VWRVJJVFlfVU5TUEVDSUZJRUQQABIcChhGSU5ESU5HX1NFVkVSSVRZX1BST0JMRU0QARIcChhGSU5ESU5HX1NFVkVSSVRZX1dBUk5JTkcQAhIZChVGSU5ESU5HX1NFVkVSSVRZX05PVEUQAzKdAQoNU3RhdHVzU2VydmljZRKLAQoJR2V0U3RhdHVzEh8ud2Vpci5hZG1pbi52MS5HZXRTdGF0dXNSZXF1ZXN0GiAud2Vpci5hZG1pbi52MS5HZXRTdGF0dXNSZXNwb25zZSI7kAIBiucYCmFkbWluLnJlYWTq5xgSc3Vic2NyaXB0aW9ucy5yZWFk6ucYDHNvdXJjZXMucmVhZPDnGAFiBnByb3RvMw", [file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
  * The request of GetStatus.
@@ -223,78 +223,6 @@ export const PartSummarySchema: GenMessage<PartSummary> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_status, 4);
 
 /**
- * The request of ListProblems.
- *
- * @generated from message weir.admin.v1.ListProblemsRequest
- */
-export type ListProblemsRequest = Message<"weir.admin.v1.ListProblemsRequest"> & {
-};
-
-/**
- * Describes the message weir.admin.v1.ListProblemsRequest.
- * Use `create(ListProblemsRequestSchema)` to create a new message.
- */
-export const ListProblemsRequestSchema: GenMessage<ListProblemsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_status, 5);
-
-/**
- * The response of ListProblems.
- *
- * @generated from message weir.admin.v1.ListProblemsResponse
- */
-export type ListProblemsResponse = Message<"weir.admin.v1.ListProblemsResponse"> & {
-  /**
-   * The problems. Empty if there are none.
-   *
-   * @generated from field: repeated weir.admin.v1.Problem problems = 1;
-   */
-  problems: Problem[];
-};
-
-/**
- * Describes the message weir.admin.v1.ListProblemsResponse.
- * Use `create(ListProblemsResponseSchema)` to create a new message.
- */
-export const ListProblemsResponseSchema: GenMessage<ListProblemsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_status, 6);
-
-/**
- * Something that needs an operator.
- *
- * @generated from message weir.admin.v1.Problem
- */
-export type Problem = Message<"weir.admin.v1.Problem"> & {
-  /**
-   * The part of Weir: "postgresql", "restore", "events topic", "storing", "indices", "webhooks", "secret keys", "clock",
-   * a topic, such as "topics/weir.events.v1", or a worker's role, such as "maintain role". More may be added.
-   *
-   * @generated from field: string part = 1;
-   */
-  part: string;
-
-  /**
-   * What is wrong, in a few words and without a full stop.
-   *
-   * @generated from field: string title = 2;
-   */
-  title: string;
-
-  /**
-   * The facts and what to do, in sentences.
-   *
-   * @generated from field: string detail = 3;
-   */
-  detail: string;
-};
-
-/**
- * Describes the message weir.admin.v1.Problem.
- * Use `create(ProblemSchema)` to create a new message.
- */
-export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_status, 7);
-
-/**
  * What a step does with its resource.
  *
  * @generated from enum weir.admin.v1.FindingActionKind
@@ -456,42 +384,6 @@ export const StatusService: GenService<{
     methodKind: "unary";
     input: typeof GetStatusRequestSchema;
     output: typeof GetStatusResponseSchema;
-  },
-  /**
-   * Lists a subset of the findings of GetStatus. To learn whether anything is wrong, call GetStatus instead. This
-   * method lists only problems that have stopped work, or may have lost events:
-   *
-   * - The database is read-only.
-   * - `weir restore` has put tenants' access, webhooks, pulls and retention on hold.
-   * - The events topic was deleted or replaced, until AccountingService.AcknowledgeLoss is called.
-   * - The events topic is compacted, or a topic has fewer partitions than are configured.
-   * - The event log or OpenSearch has not answered one of these checks for a minute.
-   * - A partition has an event that has waited for a minute, and has stored nothing in that time. A paused or stopped
-   *   group does not count.
-   * - An OpenSearch index is lost or closed, rejects writes, has settings that lose events, or is marked as another
-   *   installation's.
-   * - OpenSearch has lost stored events, until they are stored again or AccountingService.AcknowledgeLoss is called.
-   * - Webhooks have been due for a minute, and no worker is sending them. Paused, failing and throttled endpoints, pull
-   *   subscriptions and tenants' subscriptions do not count.
-   * - A worker that sends webhooks lacks a key in WEIR_SECRET_KEYS, or its clock is over 30 s from PostgreSQL's.
-   * - PostgreSQL has no free connection slots.
-   * - Workers are running, and none has the maintain role.
-   * - A worker's background task, such as retention, keeps failing.
-   *
-   * A backlog that is being worked off is not a problem. Dead letters, failing subscriptions, outboxes and the state of
-   * consumer groups are reported by GetStatus. A call can take a few seconds.
-   *
-   * Errors:
-   * - UNAVAILABLE with RetryInfo if PostgreSQL is unavailable (DATABASE_UNAVAILABLE) or there are too many concurrent
-   *   calls (ADMIN_CAPACITY).
-   * - DEADLINE_EXCEEDED (QUERY_TIMEOUT) if a query exceeds WEIR_ADMIN_STATEMENT_TIMEOUT.
-   *
-   * @generated from rpc weir.admin.v1.StatusService.ListProblems
-   */
-  listProblems: {
-    methodKind: "unary";
-    input: typeof ListProblemsRequestSchema;
-    output: typeof ListProblemsResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_weir_admin_v1_status, 0);
