@@ -79,7 +79,7 @@ const config: ViteUserConfig = defineConfig({
   test: {
     globalSetup: "./test/support/services.ts",
     // For --watch. Vitest cannot see which sources a test loads, or which ones run in the processes that it starts.
-    forceRerunTriggers: [`${import.meta.dirname}/{${folders},serve,test}/**/*.{ts,tsx,mjs}`],
+    forceRerunTriggers: [`${import.meta.dirname}/{${folders},serve,commands,test}/**/*.{ts,tsx,mjs}`],
     sequence: { sequencer: LongestFirst },
     reporters: ["default", ["./test/support/totals.ts", { noKafka }]],
     coverage: {

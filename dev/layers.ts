@@ -88,6 +88,10 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   workers: { layers: [...BACKEND, "#postgres-client/**"], packages: [NODE] },
   serve: { layers: [...BACKEND, "server/**", "workers/**"], packages: [NODE] },
+  commands: {
+    layers: [...BACKEND, "#gen/**", "server/**", "workers/**"],
+    packages: [NODE, PROTOBUF, "@connectrpc/connect", "jose"],
+  },
 
   // The SDK runs in browsers too, and on the application's version of Connect, whose private modules can differ.
   // It and the CLI have a package.json of their own, so the aliases do not work in them.

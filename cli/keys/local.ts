@@ -27,7 +27,7 @@ export const LOCAL_CLIENT: KeysClient = {
 };
 
 async function call<Response>(method: keyof KeysClient, request: object): Promise<Response> {
-  const child = spawn(process.execPath, scriptArguments("keys", "server/keys/local.ts"), {
+  const child = spawn(process.execPath, scriptArguments("keys", "commands/keys/main.ts"), {
     stdio: ["pipe", "pipe", "inherit"],
   });
   child.stdin.end(serialize({ method, request }));

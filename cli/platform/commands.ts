@@ -66,13 +66,17 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
         .exitCodes({ 0: "the database and topics are ready", 1: "invalid settings, or a failure" }),
     ),
     ["retention", "Confirm a shorter retention", () => Promise.resolve({ define: defineRetention })],
-    scriptCommand("doctor", "Check the settings, Kafka and PostgreSQL", "server/doctor/main.ts", (command) =>
-      command
-        .description(
-          `Check the settings, the services that they name, and the token in $WEIR_TOKEN if it is set. It changes nothing. ${SETTINGS}`,
-        )
-        .option("--json", "print the findings as JSON")
-        .exitCodes({ 0: "no problem was found", 1: "a problem was found" }),
+    scriptCommand(
+      "doctor",
+      "Check the settings, Kafka and PostgreSQL",
+      "commands/doctor/main.ts",
+      (command) =>
+        command
+          .description(
+            `Check the settings, the services that they name, and the token in $WEIR_TOKEN if it is set. It changes nothing. ${SETTINGS}`,
+          )
+          .option("--json", "print the findings as JSON")
+          .exitCodes({ 0: "no problem was found", 1: "a problem was found" }),
     ),
     scriptCommand("config", "List every setting with its value", "lib/runtime/list-settings.ts", (command) =>
       command
@@ -95,7 +99,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
     scriptCommand(
       "restore",
       "Put a restored database on hold, or end the hold",
-      "server/restores/main.ts",
+      "commands/restores/main.ts",
       (command) =>
         command
           .description(
@@ -225,7 +229,7 @@ function defineLog(log: WeirCommand): void {
     )
     .option("--yes", "carry out the plan, instead of only showing it")
     .exitCodes(MOVE_EXIT_CODES)
-    .handler(() => execScript("log", "workers/log-move/main.ts", argumentsOf(move)));
+    .handler(() => execScript("log", "commands/log-move/main.ts", argumentsOf(move)));
 }
 
 function defineStore(store: WeirCommand): void {
@@ -238,7 +242,7 @@ function defineStore(store: WeirCommand): void {
       .description(description)
       .option("--yes", "carry out the plan, instead of only showing it")
       .exitCodes(MOVE_EXIT_CODES)
-      .handler(() => execScript("store", "workers/move.ts", [name, ...argumentsOf(command)]));
+      .handler(() => execScript("store", "commands/store-move/main.ts", [name, ...argumentsOf(command)]));
   };
   add(
     "move",

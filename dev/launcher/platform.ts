@@ -177,7 +177,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
         // The move needs the migrations. This applies them, and then fails if there are events to move.
         await setUp(options, ["workers/setup.ts"], env).catch(() => supervisor.signal.throwIfAborted());
         for (const command of ["move", "clean"])
-          await setUp(options, ["workers/move.ts", command, "--yes"], env);
+          await setUp(options, ["commands/store-move/main.ts", command, "--yes"], env);
       },
       () => "events moved to OpenSearch",
       "the move of the events",

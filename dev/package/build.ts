@@ -11,7 +11,18 @@ import { toJavaScript } from "./to-javascript.ts";
 const root = resolve(import.meta.dirname, "../..");
 const dist = join(root, "dist");
 
-const FOLDERS = ["cli", "dev", "examples/demo", "lib", "migrations", "sdk", "serve", "server", "workers"];
+const FOLDERS = [
+  "cli",
+  "commands",
+  "dev",
+  "examples/demo",
+  "lib",
+  "migrations",
+  "sdk",
+  "serve",
+  "server",
+  "workers",
+];
 const NOT_SHIPPED = [
   /\.test\.ts$/,
   /\/(testing|dist|node_modules|package\.json|tsconfig[\w.]*\.json|README\.md)$/,

@@ -4,7 +4,7 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { reportFaults } from "#postgres/consumers/worker-faults.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
+import { holdRestored, releaseRestored } from "../../commands/restores/restore.ts";
 import { EXTREME_TIMES } from "../support/event-store/filter-values.ts";
 import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
 import { createClients } from "../support/server/clients.ts";

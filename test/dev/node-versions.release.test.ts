@@ -119,7 +119,7 @@ async function outcomes(weir: Weir, compression: Compression, token?: string): P
 
 function runDoctor(node: string, weir: Weir): unknown {
   const env = { WEIR_DATABASE_URL: weir.databaseUrl };
-  const { stdout } = spawnSync(node, ["server/doctor/main.ts", "--json"], {
+  const { stdout } = spawnSync(node, ["commands/doctor/main.ts", "--json"], {
     cwd: ROOT,
     env,
     encoding: "utf8",

@@ -10,7 +10,7 @@ import { type EventResult } from "#gen/weir/v1/ingest_pb.ts";
 import { MAX_KEYS } from "#postgres/keys/keys.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { SCOPES } from "../../server/auth/scopes.ts";
-import { checkApiKeys } from "../../server/doctor/api-keys.ts";
+import { checkApiKeys } from "../../commands/doctor/api-keys.ts";
 import { runInProcess, runWithEnv } from "../support/cli/command.ts";
 import { readLog } from "../support/event-log.ts";
 import {

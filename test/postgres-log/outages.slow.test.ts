@@ -10,7 +10,7 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { CommitUnknownError, transaction } from "#postgres/db/tx.ts";
 
 import { POSTGRES_DATABASE } from "../../dev/database/postgres.ts";
-import { holdRestored } from "../../server/restores/restore.ts";
+import { holdRestored } from "../../commands/restores/restore.ts";
 import { openDatabase } from "../support/postgres/fixture.ts";
 import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
 import { auditClean } from "../support/server/cluster.ts";

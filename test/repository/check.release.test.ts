@@ -152,7 +152,7 @@ describe("npm run check", () => {
 
 describe("npm run check, for code and packages,", () => {
   it("rejects an unused file, export or dependency", () => {
-    copyHere(["lib", "server", "workers", "serve", "sdk", "cli", "bench", "test", "knip.json"]);
+    copyHere(["lib", "server", "workers", "serve", "commands", "sdk", "cli", "bench", "test", "knip.json"]);
     copyHere(["tsconfig.base.json", "tsconfig.browsers.json", "tsconfig.json"]);
     copyHere(["vitest.config.ts", "oxlint.config.ts"]);
     writeFileSync(join(copy, "lib/core/forgotten.ts"), "export const one = 1;\n");

@@ -12,8 +12,8 @@ import { cancelErasure } from "#postgres/erasures/erasures.ts";
 import { findHold } from "#postgres/restores/hold.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { readErasedList } from "../../server/restores/erased-list.ts";
-import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
+import { readErasedList } from "../../commands/restores/erased-list.ts";
+import { holdRestored, releaseRestored } from "../../commands/restores/restore.ts";
 import { createMaintain } from "../../workers/maintain/role.ts";
 import { openDatabase, useDatabase } from "../support/postgres/fixture.ts";
 import { createEmptyDatabase } from "../support/database.ts";

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
-import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
+import { holdRestored, releaseRestored } from "../../commands/restores/restore.ts";
 import { runInProcess } from "../support/cli/command.ts";
 import {
   type DeliveryFixture,

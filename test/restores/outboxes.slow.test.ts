@@ -18,7 +18,7 @@ import { confirmRule } from "#postgres/retention/confirmed-rule.ts";
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { toResendToken } from "../../server/outbox/resend-request.ts";
 import { resendEntries } from "../../server/outbox/resend.ts";
-import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
+import { holdRestored, releaseRestored } from "../../commands/restores/restore.ts";
 import { runInProcess, startCommand } from "../support/cli/command.ts";
 import { readCompleteness } from "../support/cli/status.ts";
 import { erase } from "../support/erasures/fixture.ts";

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { loadConfig } from "#runtime/config.ts";
 import { SCOPES } from "../../server/auth/scopes.ts";
-import { checkApiKeys } from "../../server/doctor/api-keys.ts";
+import { checkApiKeys } from "../../commands/doctor/api-keys.ts";
 import { type Run, runWithEnv } from "../support/cli/command.ts";
 import { queryOnce } from "../support/postgres/query.ts";
 import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";

@@ -8,7 +8,7 @@ import { loadConfig } from "#runtime/config.ts";
 import { detailOf } from "#runtime/finding.ts";
 
 import { checkCapacity } from "../../server/accounting/capacity.ts";
-import { checkDisk } from "../../server/doctor/disk.ts";
+import { checkDisk } from "../../commands/doctor/disk.ts";
 import { useDatabase } from "../support/postgres/fixture.ts";
 
 const GIB = 1024 ** 3;

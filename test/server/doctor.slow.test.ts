@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
-import { checkTokens } from "../../server/doctor/tokens.ts";
+import { checkTokens } from "../../commands/doctor/tokens.ts";
 import { startCommand } from "../support/cli/command.ts";
 import { doctor, problem } from "../support/cli/faults.ts";
 import { queryOnce } from "../support/postgres/query.ts";

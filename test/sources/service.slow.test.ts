@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { loadConfig } from "#runtime/config.ts";
-import { checkWebhooks } from "../../server/doctor/webhooks.ts";
+import { checkWebhooks } from "../../commands/doctor/webhooks.ts";
 import { type Clients, createClients, httpRejectionOf, rejectionOf } from "../support/server/clients.ts";
 import { sql } from "../support/server/poison.ts";
 import { startWeir, type Weir } from "../support/weir.ts";

@@ -26,10 +26,10 @@ const INLINED = [
 /** The scripts that tests start, directly or with the `weir` command. */
 const BUNDLED = {
   ...SCRIPTS,
-  doctor: "server/doctor/main.ts",
-  restore: "server/restores/main.ts",
+  doctor: "commands/doctor/main.ts",
+  restore: "commands/restores/main.ts",
   retention: "server/retention/main.ts",
-  keys: "server/keys/local.ts",
+  keys: "commands/keys/main.ts",
 };
 
 /** What cli/weir.mjs does after its checks. */

@@ -4,7 +4,7 @@ import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { OnLag } from "#gen/weir/v1/tail_pb.ts";
 
-import { holdRestored } from "../../../server/restores/restore.ts";
+import { holdRestored } from "../../../commands/restores/restore.ts";
 import { openDatabase } from "../../support/postgres/fixture.ts";
 import { queryOnce } from "../../support/postgres/query.ts";
 import { rejectionOf } from "../../support/server/clients.ts";

@@ -9,7 +9,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { advanceSequences, listSequences } from "#postgres/db/sequences.ts";
 import { loadConfig } from "#runtime/config.ts";
 
-import { RESTORE_CHECKS } from "../../../server/restores/diagnose.ts";
+import { RESTORE_CHECKS } from "../../../commands/doctor/restores.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { useDatabase } from "../../support/postgres/fixture.ts";
 

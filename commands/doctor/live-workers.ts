@@ -6,7 +6,7 @@ import { compareSchema } from "#postgres/schema/migrate.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
-import { formatWait } from "../status/problem.ts";
+import { formatWait } from "../../server/status/problem.ts";
 
 /**
  * Reports that the workers that store events have frozen, crashed or lost the database, even if no event is waiting. It finds

@@ -14,10 +14,10 @@ import { adoptLocalWeir } from "#runtime/local-weir.ts";
 import { hideCredentials, silentLogger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
 
-import { type Handler, withAudit } from "../audit/interceptor.ts";
-import { callerKey } from "../auth/auth.ts";
-import { SCOPES } from "../auth/scopes.ts";
-import { createApiKeyService } from "./service.ts";
+import { type Handler, withAudit } from "../../server/audit/interceptor.ts";
+import { callerKey } from "../../server/auth/auth.ts";
+import { SCOPES } from "../../server/auth/scopes.ts";
+import { createApiKeyService } from "../../server/keys/service.ts";
 
 // `weir keys --local`: one call of ApiKeyService without a server, with the same checks and the same audit entry.
 // cli/keys/local.ts writes the call to standard input and reads the result from standard output.

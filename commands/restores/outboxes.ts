@@ -10,8 +10,8 @@ import { type Hold } from "#postgres/restores/hold.ts";
 import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
-import { expiryCutoff, resendEntries } from "../outbox/resend.ts";
-import { formatTime } from "./describe.ts";
+import { expiryCutoff, resendEntries } from "../../server/outbox/resend.ts";
+import { formatTime } from "../../server/restores/describe.ts";
 
 /** The outboxes of a restored Weir, and the settings that decide what they can resend. */
 export interface RestoreOutboxes {

@@ -6,8 +6,8 @@ import { type ErasedItem } from "#core/erasures/erasure.ts";
 import { ErasedItemSchema } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { OperatorError } from "#runtime/service.ts";
 
-import { readItems } from "../erasures/mappers.ts";
-import { createRequestFields } from "../rpc/fields/fields.ts";
+import { readItems } from "../../server/erasures/mappers.ts";
+import { createRequestFields } from "../../server/rpc/fields/fields.ts";
 
 /**
  * Reads the output of `weir erasures export` from a file, or from standard input for "-".

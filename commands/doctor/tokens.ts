@@ -5,8 +5,8 @@ import { isLoopbackHost } from "#runtime/http.ts";
 import { silentLogger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
 
-import { MAX_TOKEN_BYTES } from "../auth/jwt.ts";
-import { createTokenKeys, type TokenKeys } from "../auth/token-keys.ts";
+import { MAX_TOKEN_BYTES } from "../../server/auth/jwt.ts";
+import { createTokenKeys, type TokenKeys } from "../../server/auth/token-keys.ts";
 import { isApiKey } from "./api-keys.ts";
 import { checkSampleToken } from "./sample-token.ts";
 

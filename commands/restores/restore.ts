@@ -24,9 +24,9 @@ import { compareSchema, listMigrations } from "#postgres/schema/migrate.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { OperatorError } from "#runtime/service.ts";
 
-import { formatErasureName } from "../erasures/mappers.ts";
+import { formatErasureName } from "../../server/erasures/mappers.ts";
 import { confirmRestore, type RestoreRequest } from "./confirm.ts";
-import { describeHold, EVENTS_TO_RESEND, formatTime } from "./describe.ts";
+import { describeHold, EVENTS_TO_RESEND, formatTime } from "../../server/restores/describe.ts";
 import { resendAfterRestore, warnBeforeStarting, type RestoreOutboxes, warnOfOutboxes } from "./outboxes.ts";
 
 const command = (args: string): string => `\`${weirCommand(args)}\``;

@@ -14,7 +14,7 @@ import { silentLogger } from "#runtime/log.ts";
 import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { toIndexEntry } from "./persist/index-entry.ts";
+import { toIndexEntry } from "../../workers/persist/index-entry.ts";
 
 // `weir store move`, `weir store cancel` and `weir store clean`. cli/platform/commands.ts has checked the arguments.
 

@@ -10,8 +10,8 @@ import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { UNSAFE_NODE } from "#runtime/versions/unsafe-node.ts";
 
-import { describeLoss } from "../outbox/losses.ts";
-import { RESTORE_CHECKS } from "../restores/diagnose.ts";
+import { describeLoss } from "../../server/outbox/losses.ts";
+import { RESTORE_CHECKS } from "./restores.ts";
 import { checkApiKeys } from "./api-keys.ts";
 import { reportChosenDatabase } from "./chosen-database.ts";
 import { checkDisk } from "./disk.ts";

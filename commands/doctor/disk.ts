@@ -6,7 +6,7 @@ import { readSizeTrend } from "#postgres/retention/sizes.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
-import { checkCapacity } from "../accounting/capacity.ts";
+import { checkCapacity } from "../../server/accounting/capacity.ts";
 
 /** Notes a database that nears its capacity, or that grows with neither a capacity nor a retention. */
 export async function checkDisk({

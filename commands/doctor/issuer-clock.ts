@@ -1,7 +1,7 @@
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
-import { discoveryUrl } from "../auth/issuer.ts";
+import { discoveryUrl } from "../../server/auth/issuer.ts";
 
 const check = "Issuer clock";
 /** Smaller offsets are not reported, because an HTTP date has whole seconds. */

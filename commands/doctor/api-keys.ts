@@ -7,7 +7,7 @@ import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { silentLogger } from "#runtime/log.ts";
 
-import { createKeyVerifier, FIRST_KEY } from "../keys/verifier.ts";
+import { createKeyVerifier, FIRST_KEY } from "../../server/keys/verifier.ts";
 
 const check = "API keys";
 const SOON_MS = 14 * 86_400_000;

@@ -4,7 +4,7 @@ import { findStartOfHold } from "#postgres/restores/hold.ts";
 import { findSequencesBehind } from "#postgres/db/sequences.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
-import { describeHold, HOW_TO_RELEASE } from "./describe.ts";
+import { describeHold, HOW_TO_RELEASE } from "../../server/restores/describe.ts";
 
 const TABLES = "select array(select tablename::text from pg_tables where schemaname = 'admin') as tables";
 

@@ -3,10 +3,10 @@ import { decodeJwt, decodeProtectedHeader } from "jose";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
-import { createJwtAuthenticate } from "../auth/jwt.ts";
-import { SCOPES } from "../auth/scopes.ts";
-import { type TokenKeys } from "../auth/token-keys.ts";
-import { type Failure } from "../rpc/errors.ts";
+import { createJwtAuthenticate } from "../../server/auth/jwt.ts";
+import { SCOPES } from "../../server/auth/scopes.ts";
+import { type TokenKeys } from "../../server/auth/token-keys.ts";
+import { type Failure } from "../../server/rpc/errors.ts";
 
 const check = "Sample token";
 /** How deeply nested a claim may be for its name to be suggested. */

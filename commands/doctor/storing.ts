@@ -4,9 +4,9 @@ import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { silentLogger } from "#runtime/log.ts";
 
-import { takeSnapshot } from "../consumers/snapshot.ts";
-import { createCheckpointAges } from "../status/checkpoint-ages.ts";
-import { findStalls } from "../status/storing.ts";
+import { takeSnapshot } from "../../server/consumers/snapshot.ts";
+import { createCheckpointAges } from "../../server/status/checkpoint-ages.ts";
+import { findStalls } from "../../server/status/storing.ts";
 
 /** Reports accepted events that are not being stored, by the same rule as the status. It needs no running server. */
 export async function checkStoring(

@@ -12,7 +12,7 @@ import { type Finding } from "#runtime/finding.ts";
 import { pageOfSetting } from "#runtime/settings-page.ts";
 import { SETTINGS } from "#runtime/settings.ts";
 
-import { loadWebhookDefaults } from "../subscriptions/webhook-defaults.ts";
+import { loadWebhookDefaults } from "../../server/subscriptions/webhook-defaults.ts";
 
 const check = "Settings";
 
