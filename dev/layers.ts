@@ -104,6 +104,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   cli: {
     layers: [
       "sdk/**",
+      "lib/core/time-units.ts",
       "lib/frontend/**",
       "lib/json-schema/**",
       "lib/postgres-client/**",
@@ -128,7 +129,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
       "#gen/**",
       "#frontend/**",
       "#core/{filter,signatures}/**",
-      "#core/{openapi,scope-claims}.ts",
+      "#core/{openapi,scope-claims,time-units}.ts",
     ],
     packages: [
       PROTOBUF,

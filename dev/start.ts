@@ -3,6 +3,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { DAY_MS } from "#core/time-units.ts";
 import { type Config, unknownVariables } from "#runtime/config.ts";
 import { UNSAFE_NODE } from "#runtime/versions/unsafe-node.ts";
 import { openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
@@ -26,7 +27,7 @@ import { createSupervisor, Stopped } from "./launcher/supervisor.ts";
 import { watchSources } from "./launcher/watch.ts";
 import { ALL_SCOPES, devSecret, signDevToken } from "./token.ts";
 
-const TOKEN_LIFE_MS = 24 * 3_600_000;
+const TOKEN_LIFE_MS = DAY_MS;
 const OTHER_STOPPING_MS = 60_000;
 
 const write = (text: string): void => void process.stdout.write(text);

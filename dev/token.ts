@@ -6,6 +6,7 @@ import { SignJWT } from "jose";
 
 import { parseDuration } from "#core/duration.ts";
 import { DEFAULT_SCOPE_CLAIMS, isKnownScope, scopeAdvice, SCOPES } from "#core/scope-claims.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type Config, loadConfig, settingText } from "#runtime/config.ts";
 import { IS_CLONE, weirCommand } from "#runtime/installation.ts";
 import { JWT } from "#runtime/settings/jwt.ts";
@@ -27,7 +28,7 @@ const USAGE = `Usage: ${IS_CLONE ? "npm run token --" : "weir token"} [--scope S
 
 const SECRET_FILE = "jwt-secret";
 
-const MAX_TTL_MS = 365 * 86_400_000;
+const MAX_TTL_MS = 365 * DAY_MS;
 
 /** The HS256 secret of a local Weir. Created if missing. */
 export function devSecret(dataFolder: string): string {

@@ -1,3 +1,4 @@
+import { DAY_MS } from "../../lib/core/time-units.ts";
 import { withoutKeyOfAnotherEvent } from "../../lib/frontend/cloudevents/keys.ts";
 import { isKnownLevel } from "../../lib/frontend/cloudevents/severity.ts";
 import { attributeOf, type CloudEvent, dataOf } from "../../sdk/index.ts";
@@ -48,7 +49,7 @@ export interface Checker {
 /** How many messages of one kind a run prints. A dry run prints every rejection, because it writes no refused file. */
 const MAX_MESSAGES = 5;
 const MAX_MESSAGE_LENGTH = 500;
-const OLD_MS = 24 * 60 * 60 * 1_000;
+const OLD_MS = DAY_MS;
 
 const CONFLICTS: Readonly<Record<Conflict, string>> = {
   identity:

@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 
+import { HOUR_MS } from "../../lib/core/time-units.ts";
 import { type Subscription, SubscriptionState, type WeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { Code, hasCode } from "../command/failure.ts";
@@ -17,7 +18,7 @@ const NAME = /^(tenants\/[^/]+\/)?subscriptions\/listen-[\da-f]{12}$/;
 const DESCRIPTION = "Temporary subscription of weir listen on ";
 /** Long enough for a development server to restart. */
 const RETRY_DELAYS_MS = [1_000, 5_000, 30_000];
-const ABANDONED_AFTER_MS = 3_600_000;
+const ABANDONED_AFTER_MS = HOUR_MS;
 
 /** Creates the subscription, and deletes those that killed listeners have left behind. */
 export async function createTemporarySubscription(

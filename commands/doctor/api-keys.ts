@@ -1,4 +1,5 @@
 import { API_KEY_PREFIX, formatApiKeyName } from "#core/api-keys.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { openDoctorPool } from "#postgres/diagnose.ts";
 import { isUndefinedObject } from "#postgres/db/errors.ts";
 import { type KeyRow, type LoadedKey, loadKeys } from "#postgres/keys/keys.ts";
@@ -10,7 +11,7 @@ import { silentLogger } from "#runtime/log.ts";
 import { createKeyVerifier, FIRST_KEY } from "../../server/keys/verifier.ts";
 
 const check = "API keys";
-const SOON_MS = 14 * 86_400_000;
+const SOON_MS = 14 * DAY_MS;
 
 /** Whether a token is the admin key or has the form of an API key, even if it was copied with its "Bearer". */
 export function isApiKey(token: string | undefined, admin: Config["admin"]): boolean {

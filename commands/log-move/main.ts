@@ -1,3 +1,4 @@
+import { HOUR_MS } from "#core/time-units.ts";
 import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { loadConfig } from "#runtime/config.ts";
@@ -10,7 +11,7 @@ import { moveLog } from "./move.ts";
 // `weir log move`. cli/platform/commands.ts has checked the arguments.
 
 /** Generous, because it also limits how long the transaction may wait for the audit. */
-const STATEMENT_TIMEOUT_MS = 3_600_000;
+const STATEMENT_TIMEOUT_MS = HOUR_MS;
 
 async function run(): Promise<void> {
   const config = loadConfig(["process", ...LOG_SETTINGS, "producer", "workers"]);

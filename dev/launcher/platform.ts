@@ -1,5 +1,6 @@
 import { dirname, join } from "node:path";
 
+import { HOUR_MS } from "#core/time-units.ts";
 import { IS_CLONE } from "#runtime/installation.ts";
 import { describeExit, startChild, untilExited, untilReady, type Child } from "../process/child.ts";
 import { buildConsole } from "./console.ts";
@@ -28,7 +29,7 @@ import { workersStatus } from "./workers-status.ts";
 
 const READY_TIMEOUT_MS = 60_000;
 /** A set-up command is idle while the database works for it, and has shorter limits of its own on a service that is down. */
-const SET_UP_TIMEOUT_MS = 3_600_000;
+const SET_UP_TIMEOUT_MS = HOUR_MS;
 
 /** How long to wait for the roles once the workers respond. A slower role should not hold up everything else. */
 const ROLES_TIMEOUT_MS = 20_000;

@@ -11,6 +11,8 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 
+import { HOUR_MS } from "#core/time-units.ts";
+
 import { type Journal } from "./journal.ts";
 import { runTool } from "./tool.ts";
 
@@ -18,7 +20,7 @@ import { runTool } from "./tool.ts";
 export const UTF8_NAMES = { LANG: "C.UTF-8", LC_ALL: "C.UTF-8" } as const;
 
 const PARTIAL = "partial-";
-const ABANDONED_MS = 3_600_000;
+const ABANDONED_MS = HOUR_MS;
 
 /** A program that Maven can fetch. */
 export interface Download {

@@ -1,10 +1,10 @@
-import { TIME_UNITS } from "./filter/time-units.ts";
+import { DAY_MS, TIME_UNITS } from "./time-units.ts";
 
 /** The units of durations with their length in milliseconds, largest first. */
 export const DURATION_UNITS: ReadonlyMap<string, number> = new Map([...TIME_UNITS, ["ms", 1]]);
 
 /** 100 years, as in filters. */
-const MAX_MS = 36_500 * 86_400_000;
+const MAX_MS = 36_500 * DAY_MS;
 
 /**
  * Parses a duration that a person typed, such as "1.5s", "7 d" or "0", into whole milliseconds. Returns undefined for any

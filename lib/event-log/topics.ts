@@ -1,11 +1,10 @@
 import { DELIVERY_TOPICS, type DeliveryTopic } from "#core/deliveries/change-events.ts";
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type Config } from "#runtime/config.ts";
 import { OperatorError } from "#runtime/service.ts";
 import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
-
-const DAY_MS = 86_400_000;
 
 /** What is needed to create a topic. */
 export interface TopicLayout {

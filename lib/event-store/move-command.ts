@@ -1,3 +1,4 @@
+import { HOUR_MS } from "#core/time-units.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { rejectCopy } from "#postgres/restores/copies.ts";
 import { readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
@@ -19,7 +20,7 @@ import { cancelMove, cleanUp, copyAndVerify, switchStores, verifyAgain } from ".
 export { type DeadLetterEvents };
 
 /** Generous, because one statement counts the events of a whole day. */
-const STATEMENT_TIMEOUT_MS = 3_600_000;
+const STATEMENT_TIMEOUT_MS = HOUR_MS;
 /** The lock, the switch, and the chunks that are being copied. */
 const POOL_SIZE = 6;
 

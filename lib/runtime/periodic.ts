@@ -1,4 +1,5 @@
 import { publicTextOf } from "#core/public-text.ts";
+import { HOUR_MS } from "#core/time-units.ts";
 
 import { type Logger } from "./log.ts";
 import { createWakeup, type Wakeup } from "./wakeup.ts";
@@ -41,7 +42,7 @@ export const MAX_RETRY_WAIT_MS = 4_000;
 /** Longer than the default timeouts of a connection and a statement together. */
 const STUCK_AFTER_MS = 120_000;
 /** The `stuckAfterMs` of a loop whose step works through a whole table or backlog. */
-export const BULK_STEP_MS = 3_600_000;
+export const BULK_STEP_MS: number = HOUR_MS;
 const STUCK_CHECK_MS = 10_000;
 
 /** The steps that are running in this process, each with the `performance.now()` at which it counts as stuck. */

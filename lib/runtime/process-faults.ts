@@ -1,10 +1,12 @@
 import { hostname } from "node:os";
 
+import { DAY_MS } from "#core/time-units.ts";
+
 import { listStuckLoops } from "./periodic.ts";
 import { msSinceAuditLineDropped } from "./stdout.ts";
 
 /** A lost audit line matters until the next backup, and most installations take a backup every day. */
-const AUDIT_LOSS_REPORT_MS = 86_400_000;
+const AUDIT_LOSS_REPORT_MS = DAY_MS;
 
 /** Something that is wrong inside one server or worker process. */
 export interface ProcessFault {

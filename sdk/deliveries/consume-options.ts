@@ -1,4 +1,5 @@
 import { CONSUMER_TEXT_RULE, isConsumerText } from "../../lib/core/subscriptions/consumer.ts";
+import { HOUR_MS } from "../../lib/core/time-units.ts";
 import { checkKeys, checkNumber } from "../checks.ts";
 import type { Inbox } from "../inbox/inbox.ts";
 import { type WeirError } from "../rpc/error.ts";
@@ -127,7 +128,7 @@ const KEYS = [
   "onOpen",
   "onLost",
 ];
-const DEFAULTS = { slots: 10, maxLeaseMs: 3_600_000 };
+const DEFAULTS = { slots: 10, maxLeaseMs: HOUR_MS };
 /**
  * Most pools have ten connections, and handlers that query the pool need one that no transaction holds. A transaction that hangs
  * keeps its locks, so it gets less time.
@@ -145,7 +146,7 @@ export function readBatchOptions(options: AnyOptions = {}): Settings {
   checkKeys(options, ["maxSize", "maxWaitMs", ...KEYS]);
   const { maxSize = 100, maxWaitMs = 1_000, concurrency = 1, prefetch = true } = options;
   checkNumber("maxSize", maxSize, { min: 1, max: 10_000, isInteger: true });
-  checkNumber("maxWaitMs", maxWaitMs, { min: 0, max: 3_600_000 });
+  checkNumber("maxWaitMs", maxWaitMs, { min: 0, max: HOUR_MS });
   return { ...readShared({ ...options, concurrency, prefetch }), maxSize, maxWaitMs };
 }
 

@@ -1,9 +1,10 @@
+import { DAY_MS } from "../../lib/core/time-units.ts";
 import { brand } from "../brand.ts";
 import { checkKeys, checkNumber } from "../checks.ts";
 import { type TemporalTime, toTimestamp } from "../instant.ts";
 
-const MAX_DELAY_MS = 24 * 3_600_000;
-const MAX_POSTPONEMENT_MS = 90 * 24 * 3_600_000;
+const MAX_DELAY_MS = DAY_MS;
+const MAX_POSTPONEMENT_MS = 90 * DAY_MS;
 
 /**
  * A handler of `consume` throws this error to fail a delivery permanently. The delivery fails with the reason REJECTED,

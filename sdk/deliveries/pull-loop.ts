@@ -1,5 +1,6 @@
 import { durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
+import { HOUR_MS } from "../../lib/core/time-units.ts";
 import { type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
 import { backoffMs } from "../rpc/retry.ts";
@@ -19,7 +20,7 @@ import { createWaitIds } from "./wait-ids.ts";
 const WAIT_MS = 20_000;
 const MIN_WAIT_MS = 500;
 /** How long the long polls stay short after one was cut off. The cause may have been a crash rather than a proxy. */
-const SHORTENED_MS = 3_600_000;
+const SHORTENED_MS = HOUR_MS;
 const TIMEOUT_MS = WAIT_MS + 10_000;
 
 export interface PullLoopOptions extends Pick<

@@ -1,8 +1,9 @@
+import { HOUR_MS } from "../../lib/core/time-units.ts";
 import { type PullDeliveriesRequest, type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
 
 /** A consumer that was blocked for this long between the starts of two long polls asks for no handover for a while. */
 const LONG_BLOCK_MS = 2_000;
-const NO_HANDOVER_MS = 3_600_000;
+const NO_HANDOVER_MS = HOUR_MS;
 /**
  * How long a consumer asks for no handover between two calls, after it could not resume a long poll that the server had kept
  * open. The consumer is too slow, or a load balancer spreads its calls, so such handovers would only delay deliveries.

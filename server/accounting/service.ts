@@ -3,6 +3,7 @@ import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 
 import { describeRule } from "#core/retention/wording.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { HOUR_MS } from "#core/time-units.ts";
 import { EventLogError, ignoreThrottling } from "#event-log/errors.ts";
 import { firstTimestamp } from "#event-log/first-timestamp.ts";
 import { type Admin } from "#event-log/log.ts";
@@ -192,7 +193,7 @@ async function readStorage(
 ): Promise<MessageInitShape<typeof GetStorageResponseSchema>> {
   const store = storeOn(database);
   const { bytes, bytesPerEvent, oldestTime, detached } = await store.usage(signal);
-  const endHour = Math.floor(Date.now() / 3_600_000) + 1;
+  const endHour = Math.floor(Date.now() / HOUR_MS) + 1;
   const lastDay = { firstHour: endHour - 24, endHour, intervalHours: 24 };
   const { histogram } = await store.overview({ ...lastDay, visibility: ALL_EVENTS, values: 1 }, signal);
   const events = histogram.buckets.reduce((sum, { count }) => sum + count, 0);

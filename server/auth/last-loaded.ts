@@ -1,3 +1,4 @@
+import { DAY_MS } from "#core/time-units.ts";
 import { repeat } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
 import { cannotCheck, createSharedQuery } from "./shared-query.ts";
@@ -31,7 +32,7 @@ const RELOAD_MS = 10_000;
 /** A copy of this age is not current, even if no load has failed: one may be hanging. */
 const CURRENT_MS = 30_000;
 /** The same as for an issuer's keys. */
-const MAX_AGE_MS = 24 * 60 * 60_000;
+const MAX_AGE_MS = DAY_MS;
 /** Limits a server to ten loads a second, whatever requests it gets. */
 const PAUSE_MS = 100;
 const MAX_WAIT_MS = 5_000;

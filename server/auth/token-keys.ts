@@ -1,6 +1,7 @@
 import { createPublicKey, type KeyObject } from "node:crypto";
 import { errors, type JWTVerifyGetKey } from "jose";
 import { publicTextOf } from "#core/public-text.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type JwtKeySource } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError, type Probe } from "#runtime/service.ts";
@@ -16,7 +17,7 @@ const REFRESH_MS = 9 * 60_000;
 /** If no fetch has ended for this long, as on a server that rarely sees a token, a call waits for the next fetch. */
 const MAX_UNCHECKED_MS = 10 * 60_000;
 /** Keys that could not be refreshed for this long are no longer trusted: one may have been revoked. */
-const MAX_AGE_MS = 24 * 60 * 60_000;
+const MAX_AGE_MS = DAY_MS;
 /** The minimum time between fetches, whatever key ids the tokens name. */
 const COOLDOWN_MS = 30_000;
 /** The minimum time between fetches while there are no keys at all. */

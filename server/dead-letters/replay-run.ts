@@ -5,6 +5,7 @@ import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type Reason, type Result } from "#core/reason.ts";
+import { HOUR_MS } from "#core/time-units.ts";
 import { readDeadLetter } from "#event-log/dead-letters/reader.ts";
 import { type PreparedReplay, prepareReplay } from "#event-log/dead-letters/replay.ts";
 import { EventLogError } from "#event-log/errors.ts";
@@ -27,7 +28,7 @@ import { type Step } from "./replay-plan.ts";
 
 /** A run stops this long before the call's deadline, to leave time for the response. */
 const RESPONSE_RESERVE_MS = 1_000;
-const MAX_RUN_MS = 3_600_000;
+const MAX_RUN_MS = HOUR_MS;
 
 /** A step as a protobuf message. */
 export type StepMessage = MessageInitShape<typeof ReplayStepSchema>;

@@ -5,6 +5,7 @@ import { compareStrings } from "#core/filter/strings.ts";
 import { type EventSearch } from "#core/store/search.ts";
 import { quote } from "#core/violations.ts";
 import { ALL_EVENTS, type FullVisibility } from "#core/tenants/visibility.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type EventType, EventTypeSchema } from "#gen/weir/v1/event_type_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
@@ -29,7 +30,6 @@ export interface CataloguePage {
   readonly describedOnly: boolean;
 }
 
-const DAY_MS = 86_400_000;
 const RECENT_DAYS = 7;
 /** A page ends before its descriptions, schemas and examples exceed this. gRPC clients accept 4 MiB by default. */
 const MAX_PAGE_BYTES = 3 * 1024 * 1024;

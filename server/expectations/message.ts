@@ -7,6 +7,7 @@ import {
   type NoDestination,
   type SubscriptionSpec,
 } from "#core/subscriptions/subscription.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type FieldChecks } from "#destinations/driver.ts";
 import {
   ExpectationSchema,
@@ -19,7 +20,7 @@ import { type DurationRange } from "../rpc/fields/fields.ts";
 import { toDuration } from "../rpc/mappers.ts";
 
 /** The upper limit allows for a monthly event that comes on a different day each month. */
-export const EXPECT_EVERY_RANGE: DurationRange = { min: 60_000, max: 62 * 86_400_000 };
+export const EXPECT_EVERY_RANGE: DurationRange = { min: 60_000, max: 62 * DAY_MS };
 const WITHIN_RANGE: DurationRange = { min: 60_000, max: MAX_DELAY_MS };
 const MAX_MATCH_LENGTH = 1_024;
 

@@ -1,4 +1,6 @@
 import { Code, ConnectError } from "@connectrpc/connect";
+
+import { HOUR_MS } from "#core/time-units.ts";
 import { reasonOf, toConnectError } from "../rpc/errors.ts";
 
 /** How long calls may last, in milliseconds. */
@@ -35,7 +37,7 @@ function connectTimeout(text: string): number | undefined {
 }
 
 const GRPC_UNITS: Readonly<Record<string, number>> = {
-  H: 3_600_000,
+  H: HOUR_MS,
   M: 60_000,
   S: 1_000,
   m: 1,

@@ -1,16 +1,14 @@
 import { formatApiKeyName } from "#core/api-keys.ts";
+import { DAY_MICROS, HOUR_MICROS } from "#core/time-units.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type KeyRow, loadKeys } from "#postgres/keys/keys.ts";
 
 import { type StatusFinding, type Report } from "../status/finding.ts";
 
-/** In microseconds, like the times of a key. */
-const HOUR = 3_600_000_000n;
-const DAY = 24n * HOUR;
-const NOTICE = 14n * DAY;
-const MIN_LIFETIME = 6n * DAY;
+const NOTICE = 14n * DAY_MICROS;
+const MIN_LIFETIME = 6n * DAY_MICROS;
 /** A weekly job keeps its key in use. */
-const UNUSED_AFTER = 8n * DAY;
+const UNUSED_AFTER = 8n * DAY_MICROS;
 const MAX_LISTED = 20;
 
 /** Warns of the keys in use that expire soonest. The warning outlasts the expiry, which resolves nothing. */
@@ -45,8 +43,8 @@ function hasReplaced(next: KeyRow, old: KeyRow, now: bigint): boolean {
   return (
     next.createdAt > old.createdAt &&
     (next.lastUsedAt ?? 0n) > lastUse &&
-    lastUse < next.createdAt + DAY &&
-    lastUse < now - HOUR &&
+    lastUse < next.createdAt + DAY_MICROS &&
+    lastUse < now - HOUR_MICROS &&
     next.scopes.toSorted().join(" ") === old.scopes.toSorted().join(" ")
   );
 }

@@ -1,13 +1,12 @@
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { isExpectation } from "#core/subscriptions/subscription.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { mayExpireBehindDelay } from "#postgres/deliveries/behind-delay.ts";
 import { type RecoveryRange } from "#postgres/recoveries/store.ts";
 import { findUndoEffects } from "#postgres/recoveries/undo-effects.ts";
 import { readRetentionCutoff, type Selection, selectionOf } from "#postgres/retention/cutoffs.ts";
 import { type LockedQueue, type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
-
-const DAY_MS = 86_400_000;
 
 /** What a dry run has found. */
 export interface Planned {

@@ -4,6 +4,7 @@ import { type Filter } from "#core/filter/tree.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
 import { type EventSearch, MAX_BUCKETS, type TopValues } from "#core/store/search.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { HOUR_MICROS } from "#core/time-units.ts";
 import { type GetOverviewRequest, type OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { invalidField } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
@@ -16,7 +17,6 @@ export interface OverviewServiceOptions extends ReadsOptions {
   readonly store: EventSearch;
 }
 
-const HOUR = 3_600_000_000n;
 const DEFAULT_HOURS = 24;
 const MAX_HOURS = 400 * 24;
 /** The possible histogram intervals, in hours. */
@@ -61,8 +61,8 @@ export function createOverviewService(options: OverviewServiceOptions): ServiceI
         [...bySeverity].reduce((sum, [from = 0, count]) => (from >= ERROR.low ? sum + count : sum), 0),
       );
       return {
-        startTime: fromMicros(BigInt(firstHour) * HOUR),
-        endTime: fromMicros(BigInt(endHour) * HOUR),
+        startTime: fromMicros(BigInt(firstHour) * HOUR_MICROS),
+        endTime: fromMicros(BigInt(endHour) * HOUR_MICROS),
         count: BigInt(buckets.reduce((sum, { count }) => sum + count, 0)),
         errorCount: BigInt(errors.reduce((sum, count) => sum + count, 0)),
         histogram: toHistogramMessage(totals.histogram),
@@ -103,7 +103,7 @@ function readRange({ startTime, endTime }: GetOverviewRequest, now: number): Hou
 
 /** Converts microseconds since 1970 to hours, rounding down. */
 function floorHour(micros: bigint): number {
-  return Number(floorMicros(micros, HOUR) / HOUR);
+  return Number(floorMicros(micros, HOUR_MICROS) / HOUR_MICROS);
 }
 
 function alertsOf({ firstHour, endHour }: HourRange): Filter {
@@ -111,8 +111,8 @@ function alertsOf({ firstHour, endHour }: HourRange): Filter {
     kind: "and",
     of: [
       { kind: "compare", field: { kind: "severity" }, op: ">=", value: ERROR },
-      timeIs(">=", BigInt(firstHour) * HOUR),
-      timeIs("<", BigInt(endHour) * HOUR),
+      timeIs(">=", BigInt(firstHour) * HOUR_MICROS),
+      timeIs("<", BigInt(endHour) * HOUR_MICROS),
     ],
   };
 }

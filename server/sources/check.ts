@@ -1,4 +1,5 @@
 import { SOURCE_PREFIX, sourceName } from "#core/sources/name.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type FinalRejections, listFinalRejections } from "#postgres/sources/activity.ts";
@@ -9,7 +10,6 @@ import { seemsToReject } from "./health.ts";
 import { toSourceMessage } from "./mappers.ts";
 
 const WITHOUT_RETRIES = ["github", "gitlab"] as const;
-const DAY_MS = 86_400_000;
 
 /**
  * Warns of each source that has lost a provider's request, and notes those that only reject or have never found an id.

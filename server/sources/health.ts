@@ -1,8 +1,8 @@
 import { type Timestamp, timestampMs } from "@bufbuild/protobuf/wkt";
 
+import { DAY_MS } from "#core/time-units.ts";
 import { type Rejection, type Source } from "#gen/weir/v1/source_pb.ts";
 
-const DAY_MS = 86_400_000;
 const QUARTER_HOUR_MS = 900_000;
 
 /** The rejections of a request that is signed in the provider's way, which a scanner's is not. */

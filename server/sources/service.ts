@@ -7,6 +7,7 @@ import { checkSecret, formatOf, readScheme, type Scheme, signsUrl } from "#core/
 import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
 import { warnOfSecret } from "#core/sources/secret-warning.ts";
 import { ID_RULE } from "#core/subscriptions/name.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { createKeyring, SecretKeyError } from "#destinations/keyring.ts";
 import { type Source, SourceSchema, type SourceService } from "#gen/weir/v1/source_pb.ts";
 import { listRejections } from "#postgres/sources/activity.ts";
@@ -30,8 +31,6 @@ import { findCleared } from "../rpc/fields/update-mask.ts";
 import { etagOf, toRejectionMessage, toSourceMessage } from "./mappers.ts";
 import { createPlaceholder, createVerifyToken, decryptSecrets, type SourceSecrets } from "./secrets.ts";
 import { applyMask, checkIdChoice, onlySettings, readSettings } from "./validation.ts";
-
-const DAY_MS = 24 * 60 * 60_000;
 
 /** Implements weir.v1.SourceService. */
 export function createSourceService(

@@ -1,3 +1,4 @@
+import { HOUR_MS } from "#core/time-units.ts";
 import {
   type AgeLimits,
   findBloatedTable,
@@ -9,7 +10,7 @@ import { type StatusFinding } from "./finding.ts";
 import { formatWait } from "./problem.ts";
 
 /** Long enough for most backups and reports. */
-const OLD: AgeLimits = { ageMs: 2 * 3_600_000, transactions: 1_000_000 };
+const OLD: AgeLimits = { ageMs: 2 * HOUR_MS, transactions: 1_000_000 };
 
 /** A younger one is reported once it has kept this many dead rows in one table. Each delivery leaves one or two. */
 const HARMFUL: AgeLimits & { readonly deadRows: number } = {

@@ -1,12 +1,13 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { checkFairBy } from "#core/subscriptions/groups.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
+import { HOUR_MS } from "#core/time-units.ts";
 import { type FieldChecks } from "#destinations/driver.ts";
 import { type Pull, PullSchema } from "#gen/weir/v1/subscription_pb.ts";
 import { type DurationRange } from "../rpc/fields/fields.ts";
 import { toDuration } from "../rpc/mappers.ts";
 
-export const LEASE_RANGE: DurationRange = { min: 1_000, max: 3_600_000 };
+export const LEASE_RANGE: DurationRange = { min: 1_000, max: HOUR_MS };
 const MAX_PER_SECOND = 100_000;
 /** Every pull counts the deliveries in flight, up to the limit. */
 const MAX_IN_FLIGHT = 10_000;

@@ -1,6 +1,7 @@
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { alignRange, MAX_RANGE_MS, toBuckets } from "#core/deliveries/attempt-stats.ts";
 import { formatSubscriptionName, ownerOf, parseSubscriptionName } from "#core/subscriptions/name.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import {
   type GetSubscriptionStatsRequest,
   type ListSubscriptionsRequest,
@@ -21,7 +22,6 @@ import { found } from "./errors.ts";
 import { seesWholeUrls, toSubscriptionMessage } from "./mappers.ts";
 import { readOwner, readSubscriptionName } from "./names.ts";
 
-const DAY_MS = 86_400_000;
 const MAX_QUERY_BYTES = 256;
 const EVERY_SUBSCRIPTION = "tenants/-/subscriptions/-";
 

@@ -1,14 +1,15 @@
 import { create } from "@bufbuild/protobuf";
 
 import { DEFAULT_RETRY_DELAYS_MS, type RetryPolicy } from "#core/subscriptions/subscription.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type FieldChecks } from "#destinations/driver.ts";
 import { type RetryPolicy as RetryMessage, RetryPolicySchema } from "#gen/weir/v1/subscription_pb.ts";
 
 import { type DurationRange } from "../rpc/fields/fields.ts";
 import { toDuration } from "../rpc/mappers.ts";
 
-export const RETRY_DELAY_RANGE: DurationRange = { min: 0, max: 24 * 3_600_000 };
-const MAX_AGE_RANGE: DurationRange = { min: 1_000, max: 30 * 24 * 3_600_000 };
+export const RETRY_DELAY_RANGE: DurationRange = { min: 0, max: DAY_MS };
+const MAX_AGE_RANGE: DurationRange = { min: 1_000, max: 30 * DAY_MS };
 const MAX_RETRIES = 100;
 
 /** Checks a retry policy and fills in the defaults. */

@@ -6,6 +6,7 @@ import { NO_DROP_LIMIT } from "#core/deliveries/drop-limit.ts";
 import { formatSubscriptionName, ID_RULE, isSubscriptionId, qualifiedId } from "#core/subscriptions/name.ts";
 import { type PushDestination } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { originOf } from "#destinations/address-policy.ts";
 import { type Plain } from "#destinations/driver.ts";
 import { type Destinations, driverOf } from "#destinations/index.ts";
@@ -65,7 +66,6 @@ import {
 import { fillDefaults } from "./webhook-defaults.ts";
 
 const OPERATOR_LIMITS = { subscriptions: MAX_SUBSCRIPTIONS, recoveries: Infinity };
-const DAY_MS = 86_400_000;
 /** An update without an etag starts again if the subscription changed while it was being prepared. */
 const UPDATE_TRIES = 5;
 

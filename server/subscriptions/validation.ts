@@ -5,6 +5,7 @@ import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { checkSigningSecret } from "#core/subscriptions/signing-secret.ts";
 import { isPush, MAX_DELAY_MS, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { isFifoQueue } from "#core/subscriptions/urls.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type Outbound, type Plain } from "#destinations/driver.ts";
 import { driverOf } from "#destinations/index.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
@@ -16,7 +17,7 @@ import { readPull } from "./pull-destination.ts";
 import { readRetry } from "./retry-policy.ts";
 import { checkTenantLimits } from "./tenant-limits.ts";
 
-const LATE_AFTER_RANGE: DurationRange = { min: 60_000, max: 30 * 86_400_000 };
+const LATE_AFTER_RANGE: DurationRange = { min: 60_000, max: 30 * DAY_MS };
 /** How far a client's clock may be ahead of the server's. */
 export const MAX_SKEW_MS = 300_000;
 const MAX_NOTE_BYTES = 1_024;

@@ -1,5 +1,6 @@
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { parseTenantName } from "#core/tenants/name.ts";
+import { HOUR_MS } from "#core/time-units.ts";
 import { type CreateViewerTokenRequest, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type KeyOwner } from "#postgres/tenants/viewer-keys.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
@@ -10,7 +11,7 @@ import { type SigningKeyOf } from "./signing-keys.ts";
 import { readViewerFilter, readViewerTypes } from "./viewer-filter.ts";
 import { signViewerSecret } from "./viewer-secret.ts";
 
-const TTL_RANGE = { min: 1_000, max: 3_600_000 };
+const TTL_RANGE = { min: 1_000, max: HOUR_MS };
 const DEFAULT_TTL_MS = 15 * 60_000;
 
 /** Implements TenantService/CreateViewerToken. */

@@ -1,6 +1,7 @@
 import { type DescMethod, getOption } from "@bufbuild/protobuf";
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { BYTES_PER_REQUEST, limitName, type TenantLimit, type TenantLimits } from "#core/tenants/limits.ts";
+import { MINUTE_MS } from "#core/time-units.ts";
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { scope } from "#gen/weir/v1/options_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
@@ -86,7 +87,6 @@ const READ_MS_PER_REQUEST = 10;
 /** An export keeps its tenant just beyond the allowance for reading, which must not stop that tenant's searches. */
 const MAX_READ_DEBT_MS = 5_000;
 const BURST_MS = 10_000;
-const MINUTE_MS = 60_000;
 
 /** A token bucket, as the time on the monotonic clock at which it is full again. */
 interface Bucket {

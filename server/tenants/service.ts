@@ -3,6 +3,7 @@ import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { NO_DROP_LIMIT } from "#core/deliveries/drop-limit.ts";
 import { formatTenantName, parseTenantName, parseTokenName } from "#core/tenants/name.ts";
 import { isTenantId } from "#core/tenants/tenant.ts";
+import { DAY_MS, HOUR_MS } from "#core/time-units.ts";
 import { type Tenant, TenantSchema, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { countDroppedWithTenant } from "#postgres/deliveries/drop-counts.ts";
 import { readTenantHealth } from "#postgres/subscriptions/read.ts";
@@ -32,8 +33,7 @@ import { checkLabel, readChanges, toTenantMessage, toTokenMessage } from "./mapp
 import { createSigningKeyOf } from "./signing-keys.ts";
 import { generateSecret, NO_TENANT } from "./tokens.ts";
 
-const HOUR_MS = 3_600_000;
-const TTL_RANGE = { min: 1_000, max: 366 * 24 * HOUR_MS };
+const TTL_RANGE = { min: 1_000, max: 366 * DAY_MS };
 
 /** Implements weir.v1.TenantService. */
 export function createTenantService(

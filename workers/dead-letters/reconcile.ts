@@ -8,6 +8,7 @@ import {
 import { matchesIndexedRecord, type ReplayOwner } from "#core/dead-letters/replay.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type Admin, type ReceivedRecord } from "#event-log/log.ts";
 import { type Topic } from "#event-log/topics.ts";
 import { type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
@@ -46,7 +47,7 @@ export type Reconcile = (now: Date, signal: AbortSignal) => Promise<void>;
 const MAX_FETCHES = 10;
 const FETCH_BYTES = 1_048_576;
 /** How often each partition is rescanned from its start. */
-const FULL_SCAN_INTERVAL_MS = 24 * 3_600_000;
+const FULL_SCAN_INTERVAL_MS = DAY_MS;
 
 type Owner = Pick<ReplayOwner, "group" | "topic" | "partitions">;
 

@@ -1,4 +1,5 @@
 import { type DeliveryPeriods } from "#core/retention/delivery-periods.ts";
+import { MINUTE_MS } from "#core/time-units.ts";
 import { type Keyring, ownerName } from "#destinations/keyring.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
@@ -20,7 +21,6 @@ import { type BackOff, BULK_STEP_MS, createPeriodicTask, type PeriodicTask } fro
 import { type Consent } from "../retention/consent.ts";
 import { type Scheduler } from "./scheduler.ts";
 
-const MINUTE_MS = 60_000;
 /**
  * These tasks need not be prompt: a pull ends its subscription's expired leases itself, and what is to be
  * cancelled is not sent meanwhile.

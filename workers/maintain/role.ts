@@ -1,6 +1,7 @@
 import { publicTextOf } from "#core/public-text.ts";
 import { type RetentionRule } from "#core/retention/rule.ts";
 import { type Task } from "#core/store/maintenance.ts";
+import { MINUTE_MS } from "#core/time-units.ts";
 import { dependentObjectsOf, isLockTimeout } from "#postgres/db/errors.ts";
 import { findHold } from "#postgres/restores/hold.ts";
 import { RETENTION_CHANNEL } from "#postgres/retention/confirmed-rule.ts";
@@ -29,7 +30,6 @@ export interface MaintainOptions extends RetentionOptions {
   readonly intervalMs?: number;
 }
 
-const MINUTE_MS = 60_000;
 /** How long a lock may keep a task without a deadline waiting before that is a fault. It outlasts a nightly backup. */
 const MAX_POSTPONED_MS = 12 * 60 * MINUTE_MS;
 

@@ -1,5 +1,6 @@
 import { type Age, subtractAge } from "#core/store/age.ts";
 import { type StoreMaintenance, type Task } from "#core/store/maintenance.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type Admin } from "#event-log/log.ts";
 import { deleteAccountingRows } from "#postgres/accounting/retention.ts";
 import { deleteEntries } from "#postgres/audit/entries.ts";
@@ -18,8 +19,6 @@ export interface RowRetentionOptions {
   /** How long audit entries are kept; undefined means forever. */
   readonly auditLog: Age | undefined;
 }
-
-const DAY_MS = 86_400_000;
 
 /** The daily tasks that delete expired rows of dead letters, replays, skips and audit entries. */
 export function rowRetentionTasks(options: RowRetentionOptions): readonly Task[] {

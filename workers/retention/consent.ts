@@ -9,6 +9,7 @@ import {
 import { type RetentionRule } from "#core/retention/rule.ts";
 import { describeRule, formatSettings } from "#core/retention/wording.ts";
 import { type EventSearch } from "#core/store/search.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { hasDeliveries, readConfirmedPeriods, savePeriods } from "#postgres/retention/confirmed-periods.ts";
 import { adoptRule, readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
@@ -25,7 +26,7 @@ import { type Logger } from "#runtime/log.ts";
 //   13d              nothing                         13mo       13d waits for `weir retention confirm` (server/retention/)
 
 /** How long a running worker leaves confirmed settings alone, so that their rollout has time to replace the worker. */
-const ROLLOUT_MS = 86_400_000;
+const ROLLOUT_MS = DAY_MS;
 
 /** Compares some of a worker's settings with the confirmed ones. */
 export interface Consent<Settings> {

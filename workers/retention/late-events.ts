@@ -6,9 +6,10 @@ import { type ExpiredPeriod } from "#core/store/maintenance.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { type EventReader } from "#core/store/store.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { DAY_MS } from "#core/time-units.ts";
 
 /** Late events that keep arriving must not keep a period forever. */
-const MAX_WAIT_MS = 86_400_000;
+const MAX_WAIT_MS = DAY_MS;
 
 /**
  * Whether an expired period must stay for now, because it has an event that was received within the last `graceMs`.

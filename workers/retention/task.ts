@@ -5,6 +5,7 @@ import { type Age, subtractAge } from "#core/store/age.ts";
 import { type ExpiredPeriod, type Task } from "#core/store/maintenance.ts";
 import { periodOfSize, periodSize } from "#core/store/periods.ts";
 import { type EventReader } from "#core/store/store.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { deleteDuplicates } from "#postgres/accounting/retention.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type LogStarts } from "#postgres/log/positions.ts";
@@ -38,7 +39,6 @@ export interface RetentionOptions extends Pick<Expiry, "db" | "store"> {
   readonly retention?: Retention | undefined;
 }
 
-const DAY_MS = 86_400_000;
 const CHECK_MS = 600_000;
 /**
  * Kafka can keep a record this long past its retention: it deletes whole segments, and a segment spans up to seven

@@ -1,5 +1,6 @@
 import { durationMs, timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 
+import { DAY_MS } from "../../../lib/core/time-units.ts";
 import { type ListDeliveriesResponse } from "../../../sdk/gen/weir/v1/delivery_pb.ts";
 import { createWeirClient, Summary, type WeirClient } from "../../../sdk/index.ts";
 import { timestamp } from "../../command/arguments.ts";
@@ -39,7 +40,6 @@ const SETTLE_MS = 5 * 60_000;
 const INCLUDE_RECENT = "By default the last five minutes are left out. To include them, use --until now.";
 const UNSTORED =
   "Events that were accepted before the end of this period may not be stored yet, so they have no delivery to check. Check `weir status`, and verify again.";
-const DAY_MS = 86_400_000;
 
 /** Defines `weir deliveries verify`. */
 export function defineVerify(group: WeirCommand): void {

@@ -1,5 +1,6 @@
 import { useState } from "react";
 
+import { HOUR_MS } from "#core/time-units.ts";
 import { type Consumer, type PartitionOffset, type Seek } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { targetOfPlan } from "#frontend/restart-target.ts";
 import { type RestartTarget } from "#sdk/admin.ts";
@@ -53,7 +54,7 @@ export function RestartDialog({ consumer, rewindTo = [], onClose }: RestartDialo
   const { name } = consumer;
   const isRewind = rewindTo.length > 0;
   const [kind, setKind] = useState<Kind>(isRewind ? "explicit" : "stored");
-  const [time, setTime] = useState(() => toTimeInput(Date.now() - 3_600_000));
+  const [time, setTime] = useState(() => toTimeInput(Date.now() - HOUR_MS));
   const [offsets, setOffsets] = useState(
     rewindTo.map(({ partition, offset }) => `${partition}=${offset}`).join(),
   );

@@ -4,6 +4,7 @@ import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { useState } from "react";
 
 import { includesScope, isKnownScope, SCOPES } from "#core/scope-claims.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { warningsAbout } from "#frontend/scopes.ts";
 import { api } from "../admin/clients.ts";
 import { session } from "../auth/session.ts";
@@ -50,7 +51,7 @@ export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
   const draft = { own: new Set(own), texts, checked };
   const scopes = scopesOf(draft);
   const create = () => {
-    const expireTime = days === "" ? undefined : timestampFromMs(Date.now() + Number(days) * 86_400_000);
+    const expireTime = days === "" ? undefined : timestampFromMs(Date.now() + Number(days) * DAY_MS);
     return api.apiKeys.createApiKey({
       apiKeyId: id,
       apiKey: { scopes, description, expireTime },

@@ -1,5 +1,7 @@
 import { type Timestamp, timestampMs } from "@bufbuild/protobuf/wkt";
 
+import { DAY_MS, HOUR_MS } from "#core/time-units.ts";
+
 import { type Zone } from "./preferences.ts";
 
 export { formatBytes, plural } from "#frontend/amounts.ts";
@@ -20,8 +22,8 @@ export function formatCompact(count: number | bigint): string {
 /** Formats a duration in its largest unit, such as "250 ms", "1.5 s" or "3 h". */
 export function formatDuration(ms: number): string {
   const units = [
-    [86_400_000, "d"],
-    [3_600_000, "h"],
+    [DAY_MS, "d"],
+    [HOUR_MS, "h"],
     [60_000, "min"],
     [1000, "s"],
   ] as const;

@@ -1,6 +1,7 @@
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { useQuery } from "@connectrpc/connect-query";
 
+import { HOUR_MS } from "#core/time-units.ts";
 import { ConsumerAdminService, type ListConsumersResponse } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { type ListOutboxesResponse, OutboxAdminService } from "#gen/weir/admin/v1/outbox_pb.ts";
@@ -96,7 +97,7 @@ function figureOf<T>(
 
 async function readDelivered(hours: number, signal: AbortSignal): Promise<Reading> {
   const { buckets } = await api.subscriptions.getSubscriptionStats(
-    { name: "tenants/-/subscriptions/-", since: timestampFromMs(Date.now() - hours * 3_600_000) },
+    { name: "tenants/-/subscriptions/-", since: timestampFromMs(Date.now() - hours * HOUR_MS) },
     { signal },
   );
   const sum = (field: "succeeded" | "failed"): bigint =>

@@ -2,6 +2,7 @@ import { durationMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { createClient } from "@connectrpc/connect";
 import { type UseQueryResult } from "@tanstack/react-query";
 
+import { HOUR_MS } from "#core/time-units.ts";
 import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { type Event, type Facet, type Histogram, SearchService, Severity, Summary } from "#sdk/index.ts";
 import { toIso } from "../admin/values.tsx";
@@ -89,7 +90,7 @@ function totalsOf(histogram: Histogram | undefined): Pick<Traffic, "count" | "er
 
 async function readRollups(hours: number, signal: AbortSignal): Promise<Traffic> {
   const response = await overview.getOverview(
-    { startTime: timestampFromMs(Date.now() - hours * 3_600_000) },
+    { startTime: timestampFromMs(Date.now() - hours * HOUR_MS) },
     { signal },
   );
   const lagMs = response.staleness && durationMs(response.staleness);

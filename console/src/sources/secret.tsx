@@ -1,6 +1,7 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { useState } from "react";
 
+import { HOUR_MS } from "#core/time-units.ts";
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
 import { warnOfSecret } from "#frontend/sources/hints.ts";
@@ -89,7 +90,7 @@ export function RotateDialog({ source, isCorrection = false, onClose }: RotateDi
       run={async () => {
         const { source: latest } = await api.sources.getSource({ name });
         checkUnchanged(openedEtag, latest!.etag);
-        const overlap = durationFromMs(Number(hours) * 3_600_000);
+        const overlap = durationFromMs(Number(hours) * HOUR_MS);
         return api.sources.rotateSourceSecret({ name, secret: secret.trim(), overlap });
       }}
       onSuccess={() => {

@@ -4,6 +4,7 @@ import { type Duration, durationMs, timestampFromMs, timestampMs } from "@bufbui
 import { useQuery } from "@tanstack/react-query";
 import { type ReactNode } from "react";
 
+import { DAY_MS, HOUR_MS } from "#core/time-units.ts";
 import { type GetSubscriptionStatsResponse, type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../admin/clients.ts";
 import { useUrlState } from "../lib/url-state.ts";
@@ -13,13 +14,12 @@ import { Select } from "../ui/forms/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 
-const HOUR_MS = 3_600_000;
 const RANGES = [
   { value: "1h", label: "1 hour", ms: HOUR_MS },
   { value: "3h", label: "3 hours", ms: 3 * HOUR_MS },
-  { value: "24h", label: "24 hours", ms: 24 * HOUR_MS },
-  { value: "7d", label: "7 days", ms: 7 * 24 * HOUR_MS },
-  { value: "30d", label: "30 days", ms: 30 * 24 * HOUR_MS },
+  { value: "24h", label: "24 hours", ms: DAY_MS },
+  { value: "7d", label: "7 days", ms: 7 * DAY_MS },
+  { value: "30d", label: "30 days", ms: 30 * DAY_MS },
 ] as const;
 
 /** A subscription's successful and failed attempts over time, and how long they took. */

@@ -2,6 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
+import { DAY_MS } from "#core/time-units.ts";
 import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { isEmpty, UNDO_SKIPS } from "#frontend/deliveries/backlog.ts";
@@ -63,7 +64,7 @@ const RANGE_LABELS = {
 /** Asks what to recover, shows the server's count, and starts the recovery. */
 export function RecoverDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
   const [mode, setMode] = useState<Mode | "FINISHED">("FAILED");
-  const range = useRangeFields(86_400_000);
+  const range = useRangeFields(DAY_MS);
   const { filter, problem, field } = useFilterField(name);
   const [isReviewing, setReviewing] = useState(false);
   const { since, until } = range;

@@ -2,6 +2,7 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { type ReactNode, useState } from "react";
 
 import { formatOf } from "#core/signatures/scheme.ts";
+import { HOUR_MS } from "#core/time-units.ts";
 import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../admin/clients.ts";
 import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
@@ -76,7 +77,7 @@ export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps
         if (isExtra && given.trim() === "") throw new Error("Enter the new secret.");
         const { subscription: latest } = await api.subscriptions.getSubscription({ name });
         checkUnchanged(opened!.etag, latest!.etag);
-        const overlap = durationFromMs(Number(hours) * 3_600_000);
+        const overlap = durationFromMs(Number(hours) * HOUR_MS);
         const secret = isExtra ? { extraSecret: given.trim() } : { secret: given.trim() };
         return api.subscriptions.rotateSecret({ name, overlap, ...secret });
       }}

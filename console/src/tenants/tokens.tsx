@@ -3,6 +3,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { KeyRound, Plus } from "lucide-react";
 import { useState } from "react";
 
+import { HOUR_MS } from "#core/time-units.ts";
 import { type CreateTenantTokenResponse, TenantService, type TenantToken } from "#gen/weir/v1/tenant_pb.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api, CURRENT } from "../admin/clients.ts";
@@ -121,7 +122,7 @@ function CreateDialog({ parent, onClose }: { readonly parent: string; readonly o
       </ShownOnceDialog>
     );
   }
-  const ttl = durationFromMs(Number(hours) * 3_600_000);
+  const ttl = durationFromMs(Number(hours) * HOUR_MS);
   return (
     <FormDialog
       title={`New token for ${tenantLabel(parent)}`}

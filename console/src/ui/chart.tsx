@@ -3,6 +3,8 @@ import "uplot/dist/uPlot.min.css";
 import { useEffect, useEffectEvent, useRef, useState } from "react";
 import uPlot from "uplot";
 
+import { DAY_MS } from "#core/time-units.ts";
+
 import { formatCompact, formatCount, formatDuration } from "../lib/format.ts";
 import { isDark, zone } from "../lib/preferences.ts";
 import { useStore } from "../lib/store.ts";
@@ -172,8 +174,8 @@ function plotOptions(
   const clock = clockOf(timeZone);
   const tick = (ms: number, stepMs: number): string => {
     const text = clock.format(ms);
-    if (stepMs >= 86_400_000 || text.endsWith("00:00:00"))
-      return stepMs > 86_400_000 * 27 ? text.slice(0, 7) : DAY.format(Date.parse(text.slice(0, 10)));
+    if (stepMs >= DAY_MS || text.endsWith("00:00:00"))
+      return stepMs > DAY_MS * 27 ? text.slice(0, 7) : DAY.format(Date.parse(text.slice(0, 10)));
     return text.slice(11, stepMs < 60_000 ? 19 : 16);
   };
   const bars = uPlot.paths.bars?.({ size: [0.82, 48, 1] }) as uPlot.Series.PathBuilder;

@@ -1,3 +1,5 @@
+import { DAY_MS, MINUTE_MS } from "../time-units.ts";
+
 // The names that a request for an aggregation can use. Browsers import them, unlike the rest of this folder.
 
 /** The periods to group by, shortest first. */
@@ -5,9 +7,6 @@ export const TIME_UNITS = ["minute", "5m", "10m", "15m", "30m", "hour", "day", "
 
 /** One of {@link TIME_UNITS}. */
 export type TimeUnit = (typeof TIME_UNITS)[number];
-
-const MINUTE_MS = 60_000;
-const DAY_MS = 86_400_000;
 
 /** The usual length of each period. A month's length varies, and a change of the clock alters any period that contains it. */
 export const PERIOD_MS: Readonly<Record<TimeUnit, number>> = {

@@ -1,3 +1,4 @@
+import { HOUR_MS } from "../time-units.ts";
 import { isSummary, summarizeFloods } from "./floods.ts";
 import {
   type Announcement,
@@ -49,7 +50,6 @@ export interface Observation {
 const LASTING_MS = 60_000;
 /** A server that has not seen a finding again within this time has probably stopped. */
 const STALE_MS = 120_000;
-const HOUR_MS = 3_600_000;
 /** The shortest time from an announcement to the next announcement of new cases. */
 const NEW_CASES_MS = 300_000;
 /** The count of flaps at which good news waits longest, which is 64 minutes. */

@@ -6,6 +6,7 @@ import { createViolationCollector, quote } from "../violations.ts";
 import { type Violation } from "../reason.ts";
 import { timestampFrom } from "../encoding/timestamp.ts";
 import { utf8Length } from "../encoding/utf8.ts";
+import { DAY_MS } from "../time-units.ts";
 
 /** The limits on incoming events. Sizes are in UTF-8 bytes. */
 export interface Limits {
@@ -29,8 +30,6 @@ export interface Limits {
   readonly timeBehindMs: number;
 }
 
-const HOUR = 3_600_000;
-
 /** The default limits. They keep every index key small enough for a PostgreSQL page. */
 export const DEFAULT_LIMITS: Limits = {
   eventBytes: 1_048_576,
@@ -42,8 +41,8 @@ export const DEFAULT_LIMITS: Limits = {
   attributeValueBytes: 4_096,
   extensions: 64,
   timeRequired: true,
-  timeAheadMs: 24 * HOUR,
-  timeBehindMs: 90 * 24 * HOUR,
+  timeAheadMs: DAY_MS,
+  timeBehindMs: 90 * DAY_MS,
 };
 
 /**

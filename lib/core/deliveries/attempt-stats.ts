@@ -1,6 +1,6 @@
-// Attempts are counted in bins by duration. Such counts can be added up over any interval, which percentiles cannot.
+import { MINUTE_MS } from "../time-units.ts";
 
-const MINUTE_MS = 60_000;
+// Attempts are counted in bins by duration. Such counts can be added up over any interval, which percentiles cannot.
 
 /** The shortest interval for which attempts are counted. */
 export const BASE_INTERVAL_MS: number = 5 * MINUTE_MS;

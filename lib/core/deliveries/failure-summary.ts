@@ -1,4 +1,5 @@
 import { WEIR_SOURCE } from "../own-events.ts";
+import { HOUR_MS } from "../time-units.ts";
 import {
   type Attempt,
   describeFailure,
@@ -10,7 +11,7 @@ import {
 /** Failed deliveries are reported after this long, so that the report counts the rest of a burst too. */
 export const REPORT_DELAY_MS = 1_000;
 /** The least time between two reports of a subscription's failed deliveries. */
-export const REPORT_INTERVAL_MS = 3_600_000;
+export const REPORT_INTERVAL_MS: number = HOUR_MS;
 
 interface Update {
   readonly delivery: { readonly id: bigint; readonly source: string };

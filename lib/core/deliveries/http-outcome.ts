@@ -1,3 +1,4 @@
+import { HOUR_MS } from "../time-units.ts";
 import { type AttemptOutcome } from "./delivery.ts";
 
 /** What a webhook response means for its delivery. */
@@ -9,7 +10,7 @@ export interface HttpOutcome {
 
 /** The lower limit keeps `Retry-After: 0`, which uses up no attempt, from becoming a busy loop. */
 const MIN_RETRY_AFTER_MS = 1_000;
-const MAX_RETRY_AFTER_MS = 10 * 3_600_000;
+const MAX_RETRY_AFTER_MS = 10 * HOUR_MS;
 
 /**
  * Classifies a webhook response.

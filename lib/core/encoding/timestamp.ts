@@ -1,6 +1,6 @@
 import { type Timestamp } from "../event.ts";
+import { DAY_SECONDS } from "../time-units.ts";
 
-const DAY = 86_400;
 /** 0001-01-01T00:00:00Z and 9999-12-31T23:59:59Z, the range of google.protobuf.Timestamp, in seconds since 1970. */
 const FIRST_SECOND = -62_135_596_800;
 const LAST_SECOND = 253_402_300_799;
@@ -57,7 +57,7 @@ function parse(text: string): Timestamp | keyof typeof PROBLEMS {
   if (hour > 23 || minute > 59 || second > 59) return "time";
   if (offsetHour > 23 || offsetMinute > 59) return "offset";
   const offset = (text[offsetAt] === "-" ? -1 : 1) * (offsetHour * 3600 + offsetMinute * 60);
-  const seconds = daysSince1970(year, month, day) * DAY + hour * 3600 + minute * 60 + second - offset;
+  const seconds = daysSince1970(year, month, day) * DAY_SECONDS + hour * 3600 + minute * 60 + second - offset;
   if (seconds < FIRST_SECOND || seconds > LAST_SECOND) return "range";
   return { text, seconds, nanos: nanosAt(text, 20, offsetAt) };
 }

@@ -7,7 +7,7 @@ import { decimalOf, plainLength, toPlain } from "./decimal.ts";
 import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES } from "./limits.ts";
 import { parseFilter } from "./parse.ts";
 import { printFilter } from "./print.ts";
-import { TIME_UNITS } from "./time-units.ts";
+import { TIME_UNITS } from "../time-units.ts";
 import { type Condition, type Field, type Filter, type NumberValue } from "./tree.ts";
 
 const reserved = [

@@ -5,7 +5,7 @@ import { utf8Length } from "../encoding/utf8.ts";
 import { MAX_FILTER_BYTES } from "./limits.ts";
 import { asList, groupLists } from "./lists.ts";
 import { quoted } from "./quote.ts";
-import { TIME_UNITS } from "./time-units.ts";
+import { TIME_UNITS } from "../time-units.ts";
 import {
   isTimestampComparison,
   type Comparison,

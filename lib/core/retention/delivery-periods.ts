@@ -1,3 +1,5 @@
+import { DAY_MS, HOUR_MS } from "../time-units.ts";
+
 // A mistyped setting must not drop deliveries, so a worker applies the longer of each confirmed period and its own.
 
 /** How long deliveries that have not succeeded are kept, in milliseconds. */
@@ -9,8 +11,8 @@ export interface DeliveryPeriods {
 }
 
 const UNITS = [
-  ["d", 86_400_000],
-  ["h", 3_600_000],
+  ["d", DAY_MS],
+  ["h", HOUR_MS],
   ["m", 60_000],
   ["s", 1_000],
 ] as const;

@@ -1,6 +1,7 @@
 import { conditionsOf, type Filter } from "../filter/tree.ts";
 import { type Age, subtractAge } from "../store/age.ts";
 import { periodOfSize, type TimeSpan } from "../store/periods.ts";
+import { DAY_MS } from "../time-units.ts";
 import { mayMatchEvents } from "./may-match.ts";
 import { findParts, findRemoval, mayMatchRemoved, type ShortPart } from "./parts.ts";
 import { type RetentionRule, shortAge, shortDaysOf } from "./rule.ts";
@@ -21,8 +22,6 @@ import { type RetentionRule, shortAge, shortDaysOf } from "./rule.ts";
 //   8 February   January's last day expires, and the part is dropped. Its record stays.
 //
 // The long retention takes the same steps with a whole table partition (store/expire-long.ts). Times are in milliseconds since 1970.
-
-const DAY_MS = 86_400_000;
 
 /** Everything that decides when an event expires. */
 export interface RetentionLayout {

@@ -1,6 +1,7 @@
 import { type KeptLonger } from "../retention/exceptions.ts";
 import { expiryTime } from "../retention/expiry.ts";
 import { type RetentionRule, shortAge } from "../retention/rule.ts";
+import { DAY_MS } from "../time-units.ts";
 import { periodAt, periodOfSize, type TimeSpan } from "./periods.ts";
 
 /** A period that has events, with its disk space. */
@@ -28,7 +29,6 @@ export interface DailySize {
   readonly lowestBytes: number;
 }
 
-const DAY_MS = 86_400_000;
 const FORECAST_DAYS = 14;
 
 /**

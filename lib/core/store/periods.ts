@@ -1,3 +1,4 @@
+import { DAY_MS } from "../time-units.ts";
 import { type Age, subtractAge } from "./age.ts";
 
 // A store divides time into periods, and retention removes whole periods. Each is a run of UTC days within one month,
@@ -11,8 +12,6 @@ export interface TimeSpan {
 
 /** Weeks start on the 1st, 8th, 15th and 22nd, and a month's last week runs to its end. */
 export type PeriodSize = "day" | "week" | "month";
-
-const DAY_MS = 86_400_000;
 
 /** Chooses the size that keeps fewer than about 40 periods for a retention of up to three years. */
 export function periodSize(retention: Age | undefined): PeriodSize {

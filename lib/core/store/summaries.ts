@@ -1,5 +1,6 @@
 import { type Field } from "../filter/tree.ts";
 import { withoutField } from "../filter/without-field.ts";
+import { DAY_SECONDS, HOUR_SECONDS } from "../time-units.ts";
 import {
   type FacetField,
   type Histogram,
@@ -10,7 +11,6 @@ import {
 
 // The rules of summaries that do not depend on the store.
 
-const DAY = 86_400;
 /** The lengths of a histogram's intervals in seconds. After 30 days they double. */
 export const INTERVALS: readonly number[] = [
   1,
@@ -21,14 +21,14 @@ export const INTERVALS: readonly number[] = [
   300,
   900,
   1_800,
-  3_600,
+  HOUR_SECONDS,
   10_800,
   21_600,
   43_200,
-  DAY,
-  7 * DAY,
-  30 * DAY,
-  ...Array.from({ length: 12 }, (_, index) => 30 * DAY * 2 ** (index + 1)),
+  DAY_SECONDS,
+  7 * DAY_SECONDS,
+  30 * DAY_SECONDS,
+  ...Array.from({ length: 12 }, (_, index) => 30 * DAY_SECONDS * 2 ** (index + 1)),
 ];
 
 /** The shortest interval that needs at most {@link MAX_BUCKETS} buckets between two times in seconds since 1970. */
@@ -52,7 +52,7 @@ export interface BucketRange {
 /** The buckets that cover an overview's hours. */
 export function overviewBuckets({ firstHour, endHour, intervalHours }: OverviewQuery): BucketRange {
   const [first, end] = [Math.floor(firstHour / intervalHours), Math.ceil(endHour / intervalHours)];
-  return { interval: intervalHours * 3_600, first, last: end - 1 };
+  return { interval: intervalHours * HOUR_SECONDS, first, last: end - 1 };
 }
 
 /** The number of events that have one severity, or none, in a bucket. */

@@ -1,4 +1,5 @@
 import { type Scheme } from "../signatures/scheme.ts";
+import { DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS } from "../time-units.ts";
 
 /** What a user chooses about a subscription, with every default filled in. It holds no secret. */
 export interface SubscriptionSpec {
@@ -201,22 +202,20 @@ export function isSameUrl(a: PushSettings, b: PushSettings): boolean {
   return a.url === b.url && a.secretUrlId === b.secretUrlId;
 }
 
-const [SECOND, MINUTE, HOUR] = [1_000, 60_000, 3_600_000];
-
 /** The longest delay of a subscription, and the longest postponement of a delivery. */
-export const MAX_DELAY_MS: number = 90 * 24 * HOUR;
+export const MAX_DELAY_MS: number = 90 * DAY_MS;
 
 /** How long a delivery may stay unfinished before it is late, unless its subscription sets another time. */
-export const DEFAULT_LATE_AFTER_MS: number = 15 * MINUTE;
+export const DEFAULT_LATE_AFTER_MS: number = 15 * MINUTE_MS;
 
 /** 17 retries over about five days. */
 export const DEFAULT_RETRY_DELAYS_MS: readonly number[] = [
-  5 * SECOND,
-  5 * MINUTE,
-  30 * MINUTE,
-  2 * HOUR,
-  5 * HOUR,
-  ...Array.from({ length: 12 }, () => 10 * HOUR),
+  5 * SECOND_MS,
+  5 * MINUTE_MS,
+  30 * MINUTE_MS,
+  2 * HOUR_MS,
+  5 * HOUR_MS,
+  ...Array.from({ length: 12 }, () => 10 * HOUR_MS),
 ];
 
 /** The type prefix of the events that Weir publishes about subscriptions. */

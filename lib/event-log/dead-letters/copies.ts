@@ -3,6 +3,7 @@ import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type IndexedRecord, matchesIndexedRecord } from "#core/dead-letters/replay.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type Result } from "#core/reason.ts";
+import { HOUR_MS } from "#core/time-units.ts";
 import { and, sql } from "#postgres/db/drizzle.ts";
 import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
 import { orm, type Queryable } from "#postgres/db/orm.ts";
@@ -23,7 +24,7 @@ import { createDeadLetterBulkReader } from "./bulk-reader.ts";
 /** How long one round may copy, so that a backlog does not hold up the other maintenance. */
 const ROUND_MS = 10_000;
 /** How soon a record that the topic did not have is looked for again, in case it was missing only for a while. */
-const RETRY_MISSING_MS = 3_600_000;
+const RETRY_MISSING_MS = HOUR_MS;
 const PAGE_ROWS = 1_000;
 const FETCH_BYTES = 1_048_576;
 

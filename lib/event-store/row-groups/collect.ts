@@ -1,5 +1,6 @@
 import { floorMicros } from "#core/encoding/timestamp.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
+import { DAY_MICROS } from "#core/time-units.ts";
 
 import { type GroupCollector } from "./collector.ts";
 import { MAX_EVENTS } from "./columns.ts";
@@ -9,7 +10,6 @@ import { collectTerms } from "./terms.ts";
 
 /** The limit on the payloads that one step reads, unless a single one is larger. Erasures wait for a step. */
 export const STEP_BYTES: number = 16 * 1024 * 1024;
-const MICROS_PER_DAY = 86_400_000_000n;
 
 /** What a row group keeps of an event. */
 export interface GroupRow extends PayloadRow {
@@ -27,7 +27,7 @@ export interface GroupRow extends PayloadRow {
 
 /** The start of a time's UTC day. Both are in microseconds since 1970. */
 export function dayOf(time: bigint): bigint {
-  return floorMicros(time, MICROS_PER_DAY);
+  return floorMicros(time, DAY_MICROS);
 }
 
 /** The extension attributes that get columns. Without the tenant, no query of a tenant could use the groups. */

@@ -1,4 +1,5 @@
 import { formatRate } from "#core/deliveries/trend.ts";
+import { DAY_SECONDS, HOUR_SECONDS } from "#core/time-units.ts";
 import {
   type Attempt,
   AttemptOutcome,
@@ -69,8 +70,8 @@ export function describeTrend({ backlogTrend, backlogCapped }: SubscriptionHealt
 
 function roughly(seconds: number): string {
   const units = [
-    [86_400, "d"],
-    [3_600, "h"],
+    [DAY_SECONDS, "d"],
+    [HOUR_SECONDS, "h"],
     [60, "min"],
   ] as const;
   const [size, unit] = units.find(([each]) => seconds >= 2 * each) ?? [1, "s"];

@@ -1,5 +1,6 @@
 import pg from "pg";
 
+import { HOUR_MS } from "#core/time-units.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { withTimeout } from "./sessions/connection.ts";
@@ -42,7 +43,7 @@ interface Behind {
 const POSITION = 'delivery."position"';
 const SAMPLE_ROWS = 1_000;
 /** Reading a whole column can take much longer than a pool's statements may. */
-const SCAN_TIMEOUT_MS = 3_600_000;
+const SCAN_TIMEOUT_MS = HOUR_MS;
 
 // If only the ids were repaired and storing went on, the newest deliveries have low positions. The subquery hides the
 // limit, so that a planner that expects a small backlog does not read and sort all of it.

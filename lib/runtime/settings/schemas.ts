@@ -10,12 +10,13 @@ import {
   readDatabaseUrl,
   VALID_URL_RULE,
 } from "#core/database-url.ts";
+import { DAY_MS, HOUR_MS } from "#core/time-units.ts";
 import { CERTIFICATES_RULE, readCertificates } from "#core/tls.ts";
 
 /** Parses a setting's text into its value. Its error messages never contain a secret. */
 export type Schema<T> = z.ZodType<T, string>;
 
-const DURATION_UNITS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
+const DURATION_UNITS = { ms: 1, s: 1_000, m: 60_000, h: HOUR_MS, d: DAY_MS } as const;
 const SIZE_UNITS = { B: 1, KiB: 1024, MiB: 1024 ** 2, GiB: 1024 ** 3 } as const;
 
 /** Any text, trimmed. */

@@ -1,5 +1,7 @@
 import { readFileSync } from "node:fs";
 
+import { DAY_MS } from "#core/time-units.ts";
+
 import { urlProblem } from "../settings/schemas.ts";
 import { type TracingConfig } from "../settings/tracing.ts";
 
@@ -53,7 +55,7 @@ const SAMPLERS = [
 ] as const;
 const DEFAULT_TIMEOUT_MS = 5_000;
 const DEFAULT_INTERVAL_MS = 60_000;
-const MAX_MS = 86_400_000;
+const MAX_MS = DAY_MS;
 
 type Signal = "TRACES" | "METRICS";
 

@@ -1,4 +1,5 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
+import { DAY_MS, HOUR_MS } from "#core/time-units.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type Check, type FieldChecks } from "#destinations/driver.ts";
 import { valueOf } from "../errors.ts";
@@ -27,7 +28,7 @@ export interface DurationRange {
   readonly max: number;
 }
 
-const UNITS = Object.entries({ day: 86_400_000, hour: 3_600_000, minute: 60_000 });
+const UNITS = Object.entries({ day: DAY_MS, hour: HOUR_MS, minute: 60_000 });
 
 /** Begins to read a request. */
 export function createRequestFields(): RequestFields {

@@ -1,6 +1,7 @@
 import { History } from "lucide-react";
 import { useState } from "react";
 
+import { DAY_MS, HOUR_MS } from "#core/time-units.ts";
 import { type Recovery } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import { countOf } from "#frontend/deliveries/backlog.ts";
@@ -26,10 +27,9 @@ import { useReadOnce } from "../../ui/use-read-once.ts";
 import { type Scope, ScopeSummary, useBusyReason, useScope } from "./backlog.tsx";
 
 const TITLE = "Send what the endpoint missed";
-const HOUR_MS = 3_600_000;
 const PRESETS = {
   "1 hour ago": HOUR_MS,
-  "24 hours ago": 24 * HOUR_MS,
+  "24 hours ago": DAY_MS,
   "7 days ago": 168 * HOUR_MS,
   "30 days ago": 720 * HOUR_MS,
 };
@@ -139,7 +139,7 @@ interface DialogProps {
 
 function ResendDialog({ endpoint, onClose }: DialogProps) {
   const [mode, setMode] = useState<Mode>("FAILED");
-  const scope = useScope(24 * HOUR_MS);
+  const scope = useScope(DAY_MS);
   // Counting uses up the tenant's request limit, so it does not follow the typing.
   const [isReviewing, setReviewing] = useState(false);
   if (isReviewing)

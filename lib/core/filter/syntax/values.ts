@@ -1,14 +1,14 @@
 import { quote } from "../../violations.ts";
 import { SEVERITY_NAMES, severityNameOf, severityOfLevel } from "../../search/severity.ts";
 import { readTimestamp, toMicros } from "../../encoding/timestamp.ts";
+import { DAY_MS, TIME_UNITS } from "../../time-units.ts";
 import { decimalOf, MAX_DIGITS, plainLength, toPlain } from "../decimal.ts";
 import { type Scanner, type Literal } from "./scanner.ts";
 import { nearest } from "../suggest.ts";
-import { TIME_UNITS } from "../time-units.ts";
 import { type NumberValue, type SeverityValue, type TimeValue } from "../tree.ts";
 
 /** How far a relative time may be from now: 100 years of 365 days. */
-const MAX_RELATIVE_MS = 36_500 * 86_400_000;
+const MAX_RELATIVE_MS = 36_500 * DAY_MS;
 
 /** The literal's text without quotes, treating `*` as an ordinary character. */
 export function plainText({ runs }: Literal): string {

@@ -1,6 +1,7 @@
 import { type StoredEvent } from "#core/event.ts";
 import { type Age } from "#core/store/age.ts";
 import { periodAt, periodOfSize, preparedSpan, type TimeSpan, uncovered } from "#core/store/periods.ts";
+import { HOUR_MS } from "#core/time-units.ts";
 import { isQueryTimeout } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -41,7 +42,7 @@ const TIMEOUTS = { patienceMs: 1_000, statementTimeoutMs: 3_000 };
 /** Each failed attempt can stall other sessions, so the pause after one doubles between these bounds. */
 const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [2_000, 60_000];
 /** The pause for a month that is over the partition limit, until retention may have made room. */
-const SKIP_MS = 3_600_000;
+const SKIP_MS = HOUR_MS;
 
 /** See {@link HistoryPartitions}. */
 export function createHistoryPartitions(options: HistoryOptions): HistoryPartitions {

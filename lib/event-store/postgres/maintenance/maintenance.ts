@@ -1,6 +1,7 @@
 import { type ReadRetention } from "#core/retention/rule.ts";
 import { type Age } from "#core/store/age.ts";
 import { type StoreMaintenance } from "#core/store/maintenance.ts";
+import { DAY_MS, HOUR_MS } from "#core/time-units.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -31,9 +32,6 @@ export interface MaintenanceOptions
   /** Decides the size of the partitions that are created in advance. */
   readonly readRetention: ReadRetention;
 }
-
-const HOUR_MS = 3_600_000;
-const DAY_MS = 86_400_000;
 
 /** Looks after the table partitions, the rollups, the row groups and the term index. */
 export function createStoreMaintenance(options: MaintenanceOptions): StoreMaintenance<Tx> {

@@ -1,3 +1,4 @@
+import { HOUR_MS } from "#core/time-units.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { loadConfig } from "#runtime/config.ts";
@@ -7,7 +8,7 @@ import { createLogger } from "#runtime/log.ts";
 import { listDefaultPartitionMonths, ensureMonthlyPartition } from "../partitions/partitions.ts";
 
 /** Generous, because a single statement moves all rows of a month. */
-const STATEMENT_TIMEOUT_MS = 3_600_000;
+const STATEMENT_TIMEOUT_MS = HOUR_MS;
 const OUTCOMES = {
   made: "made",
   attached: "is there already",

@@ -1,5 +1,6 @@
 import { type Age } from "#core/store/age.ts";
 import { periodAt, periodOfSize, periodsIn, preparedSpan, uncovered } from "#core/store/periods.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { readExpiredBefore } from "#postgres/retention/short-parts.ts";
@@ -17,7 +18,6 @@ import { attachTable, timeIsIn } from "./tables.ts";
 
 const CONSTRAINT = "ends_early";
 const DROP_CONSTRAINT = `drop constraint if exists ${CONSTRAINT}`;
-const DAY_MS = 86_400_000;
 /** For each statement that storing waits behind. */
 const BLOCKING_MS = 1_000;
 

@@ -1,6 +1,7 @@
 import type pg from "pg";
 
 import { type SearchQuery } from "#core/store/search.ts";
+import { DAY_MS, HOUR_SECONDS } from "#core/time-units.ts";
 import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
@@ -64,7 +65,7 @@ export async function histogramFromRollups(
 }
 
 /** Events in partitions that cover three months nearly always span more than sixty days. */
-const MIN_MS_FOR_DAYS = 89 * 86_400_000;
+const MIN_MS_FOR_DAYS = 89 * DAY_MS;
 
 /** Counts by multiples of `unit` hours. The result is usable only if half a unit would need too many buckets. */
 function countBy(
@@ -75,7 +76,7 @@ function countBy(
 ): pg.QueryConfig {
   const parameters = createParameters();
   const { bind } = parameters;
-  const seconds = unit * 3_600;
+  const seconds = unit * HOUR_SECONDS;
   const by = { start: `date_bin('${unit} hours', hour, '1970-01-01Z')`, severity: SEVERITY_RANGE };
   const rollups = matchedRollups(
     { filter: rollupConditions, kind: rollupConditions.kind, by, isByDay: unit === 24, now },

@@ -1,6 +1,7 @@
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
 import { type SearchQuery } from "#core/store/search.ts";
+import { DAY_MICROS, HOUR_MICROS } from "#core/time-units.ts";
 import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
 import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
@@ -12,8 +13,6 @@ import { requiredValue } from "../search/planner/time-blocks.ts";
 import { countedRows, type KINDS, MAX_TAIL, dailyRollups, hourlyRollups } from "./counts.ts";
 import { type RollupFilter, rollupFilter } from "./filter.ts";
 
-const HOUR = 3_600_000_000n;
-const DAY = 24n * HOUR;
 /** The maximum number of events read from hours that the range covers only in part. */
 const MAX_PARTIAL_HOUR_EVENTS = 20_000;
 
@@ -54,7 +53,7 @@ export function rollupFilterIfFaster(
 function unitsBetween(firstHour: bigint, endHour: bigint): number {
   const [hours, days] = [
     hoursBetween(firstHour, endHour),
-    hoursBetween(ceil(firstHour, DAY), floorMicros(endHour, DAY)) / 24,
+    hoursBetween(ceil(firstHour, DAY_MICROS), floorMicros(endHour, DAY_MICROS)) / 24,
   ];
   return days > 0 ? hours - 23 * days : hours;
 }
@@ -134,7 +133,7 @@ export function wholeHours({ from, before }: TimeBounds): {
   readonly firstHour: bigint | undefined;
   readonly endHour: bigint | undefined;
 } {
-  return { firstHour: from && ceil(from, HOUR), endHour: before && floorMicros(before, HOUR) };
+  return { firstHour: from && ceil(from, HOUR_MICROS), endHour: before && floorMicros(before, HOUR_MICROS) };
 }
 
 /** The whole days in a range; undefined if there are none. */
@@ -142,19 +141,19 @@ function wholeDays({
   from,
   before,
 }: TimeBounds): { readonly firstDay: bigint | undefined; readonly endDay: bigint | undefined } | undefined {
-  const [firstDay, endDay] = [from && ceil(from, DAY), before && floorMicros(before, DAY)];
+  const [firstDay, endDay] = [from && ceil(from, DAY_MICROS), before && floorMicros(before, DAY_MICROS)];
   const isNone = firstDay !== undefined && endDay !== undefined && firstDay >= endDay;
   return isNone ? undefined : { firstDay, endDay };
 }
 
 /** An upper bound on the hours that have events. Ingest rejects times further in the future. */
 export function newestHour(now: number): bigint {
-  return floorMicros(BigInt(now) * 1_000n, HOUR) + DAY;
+  return floorMicros(BigInt(now) * 1_000n, HOUR_MICROS) + DAY_MICROS;
 }
 
 /** The number of hours between two times; negative if the second is earlier. */
 export function hoursBetween(firstHour: bigint, endHour: bigint): number {
-  return Number((endHour - firstHour) / HOUR);
+  return Number((endHour - firstHour) / HOUR_MICROS);
 }
 
 function ceil(micros: bigint, unit: bigint): bigint {

@@ -1,5 +1,6 @@
 import { type Overview, type OverviewQuery, type TopValues } from "#core/store/search.ts";
 import { overviewBuckets, toHistogram } from "#core/store/summaries.ts";
+import { HOUR_MICROS, HOUR_MS } from "#core/time-units.ts";
 import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
@@ -124,7 +125,7 @@ async function readLines(
     return row!.lines;
   }
   // The nearest midnights leave the fewest hours to add or take off. Hours that have not begun are nearly empty.
-  const toEnd = endHour * 3_600_000 >= Date.now() ? Math.ceil : Math.round;
+  const toEnd = endHour * HOUR_MS >= Date.now() ? Math.ceil : Math.round;
   const days = [Math.round(firstHour / 24) * 24, lastDay, toEnd(endHour / 24) * 24];
   const ranges = remembered.getOrInsert(db, new Map());
   const key = `${firstHour}-${lastDay}`;
@@ -155,5 +156,5 @@ function topOf(rows: readonly Row[], kind: number): TopValues {
 }
 
 function atHour(hour: number): Buffer {
-  return encodeTimestamptz(BigInt(hour) * 3_600_000_000n);
+  return encodeTimestamptz(BigInt(hour) * HOUR_MICROS);
 }

@@ -1,3 +1,4 @@
+import { HOUR_MS } from "#core/time-units.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { isProcessed } from "../log/segments.ts";
@@ -18,8 +19,6 @@ export interface Recount {
   /** Rows of events.rollup, as a JSON array. */
   readonly rows: string;
 }
-
-const HOUR_MS = 3_600_000;
 
 // Whatever changes an hour's rollups writes one of its rows for all events, which gives that row another xmin.
 const VERSION = `

@@ -1,3 +1,5 @@
+import { DAY_MS } from "#core/time-units.ts";
+
 import { intersect, overlaps } from "../../time-range.ts";
 import { type ListedGroup, type Listing } from "../listing.ts";
 
@@ -6,7 +8,6 @@ export type Days = Listing;
 
 /** Days are taken together up to this many events, so that their columns are still cached when they are read again. */
 const EVENTS_TOGETHER = 262_144;
-const DAY_MS = 86_400_000;
 
 /** The number of a time's UTC day. */
 export function dayNumberOf(millis: number): number {

@@ -1,4 +1,5 @@
 import { type OffsetRange } from "#core/store/log.ts";
+import { DAY_SECONDS, HOUR_SECONDS } from "#core/time-units.ts";
 
 import { bigint, customType } from "../drizzle.ts";
 import { encodeTimestamptz } from "./binary-format.ts";
@@ -28,7 +29,7 @@ export const INFINITE_MICROS = 2n ** 64n;
 const ISO_TIMESTAMP =
   /^(\d{4,})-(\d\d)-(\d\d) (\d\d):(\d\d):(\d\d)(?:\.(\d{1,6}))?([+-])(\d+)(?::(\d\d))?(?::(\d\d))?( BC)?$/;
 
-const SECONDS_PER_400_YEARS = 146_097 * 86_400;
+const SECONDS_PER_400_YEARS = 146_097 * DAY_SECONDS;
 
 function parseMicros(text: string): bigint {
   if (text === "infinity") return INFINITE_MICROS;
@@ -40,7 +41,7 @@ function parseMicros(text: string): bigint {
   // Date.UTC does not cover all of PostgreSQL's years, but the calendar repeats every 400.
   const cycles = Math.floor((year - 2000) / 400);
   const local = Date.UTC(year - cycles * 400, field(2) - 1, field(3), field(4), field(5), field(6)) / 1_000;
-  const offset = (match[8] === "-" ? -1 : 1) * (field(9) * 3_600 + field(10) * 60 + field(11));
+  const offset = (match[8] === "-" ? -1 : 1) * (field(9) * HOUR_SECONDS + field(10) * 60 + field(11));
   const seconds = local + cycles * SECONDS_PER_400_YEARS - offset;
   return BigInt(seconds) * 1_000_000n + BigInt((match[7] ?? "").padEnd(6, "0"));
 }

@@ -1,8 +1,10 @@
+import { DAY_MS } from "#core/time-units.ts";
+
 import { between, intersect, overlaps, spanOf, type TimeRange } from "../../../time-range.ts";
 import { estimateRows, frequencyOf } from "./estimates.ts";
 import { type RequiredTerms } from "./required-terms.ts";
 import { type StoreStatistics } from "./statistics.ts";
-import { DAY, wholeDays } from "./time-blocks.ts";
+import { wholeDays } from "./time-blocks.ts";
 import { advanceBy } from "./timeline.ts";
 import { type Window } from "./windows.ts";
 
@@ -123,7 +125,7 @@ function remainderAfter(
 function byDays(range: TimeRange, statistics: StoreStatistics): readonly TimeRange[] {
   const parts: TimeRange[] = [];
   let from = range.from;
-  for (let before = wholeDays(range).from + DAY; before < range.before; before += DAY) {
+  for (let before = wholeDays(range).from + DAY_MS; before < range.before; before += DAY_MS) {
     if (estimateRows({ from, before }, statistics) < UNFILTERED_ROWS) continue;
     parts.push({ from, before });
     from = before;

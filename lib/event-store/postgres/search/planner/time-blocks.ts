@@ -1,5 +1,6 @@
 import { type Filter } from "#core/filter/tree.ts";
 import { attributeTerms } from "#core/search/terms.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { isStorable } from "#postgres/filter/values.ts";
@@ -24,8 +25,7 @@ export interface BlockKind {
 }
 
 /** In milliseconds. */
-export const DAY = 86_400_000;
-const UNSHARDED: readonly BlockKind[] = [DAY, DAY / 8, 600_000, 30_000].map((length, keyOffset) => ({
+const UNSHARDED: readonly BlockKind[] = [DAY_MS, DAY_MS / 8, 600_000, 30_000].map((length, keyOffset) => ({
   length,
   keyOffset,
 }));
@@ -41,7 +41,7 @@ export function blockKinds(filter: Filter | undefined): readonly BlockKind[] {
   for (const { attribute, keyOffset, of } of SHARDED) {
     const value = requiredValue(filter, attribute);
     if (value !== undefined)
-      return [...UNSHARDED, { length: DAY, keyOffset, shard: { attribute, of, value } }];
+      return [...UNSHARDED, { length: DAY_MS, keyOffset, shard: { attribute, of, value } }];
   }
   return UNSHARDED;
 }
@@ -77,7 +77,7 @@ export function wholeBlocks({ from, before }: TimeRange, { length }: Pick<BlockK
 
 /** Widens a range to whole UTC days. */
 export function wholeDays(range: TimeRange): TimeRange {
-  return wholeBlocks(range, { length: DAY });
+  return wholeBlocks(range, { length: DAY_MS });
 }
 
 const ORIGIN = Date.UTC(2000, 0, 1);

@@ -2,6 +2,7 @@ import { floorMicros } from "#core/encoding/timestamp.ts";
 import { type ExaminedEvent } from "#core/filter/examine.ts";
 import { type Histogram, MAX_BUCKETS } from "#core/store/search.ts";
 import { type BucketCount, intervalFor, INTERVALS, toHistogram } from "#core/store/summaries.ts";
+import { DAY_SECONDS } from "#core/time-units.ts";
 
 import { type Codes, type RowGroup, timeRangeOfGroup } from "../../../../row-groups/group.ts";
 import { type Wanted } from "../../../../row-groups/load.ts";
@@ -20,11 +21,10 @@ import { type Summary } from "./summarize.ts";
 // end. The longer the buckets, the less is loaded of a group's times. Times in this file are in seconds since 1970.
 
 const MINUTE = 60;
-const DAY = 86_400;
 /** A bucket has a counter for the events without a severity, and one for each range of four severities. */
 const COUNTERS = 7;
 /** The counters of one group's buckets. All histograms share it, because adding a group never pauses and leaves it empty. */
-const GROUP_COUNTS = new Int32Array(COUNTERS * Math.max(MAX_BUCKETS, DAY / MINUTE));
+const GROUP_COUNTS = new Int32Array(COUNTERS * Math.max(MAX_BUCKETS, DAY_SECONDS / MINUTE));
 
 /** Builds the histogram of the matches that are added to it, in any order. */
 export class HistogramSummary implements Summary {
@@ -82,7 +82,7 @@ export class HistogramSummary implements Summary {
 
   /** The length of a bucket. */
   get #width(): number {
-    return Math.min(this.#interval, DAY);
+    return Math.min(this.#interval, DAY_SECONDS);
   }
 
   #startOf(time: number): number {
