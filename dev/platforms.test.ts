@@ -26,6 +26,15 @@ it("on a Node.js without Temporal, weir runs and knows time zones", () => {
   expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
 });
 
+it("on a Node.js without Temporal, a script that reads the settings can apply a retention", () => {
+  const script = `await import("#runtime/config.ts");
+    const { subtractAge } = await import("#core/store/age.ts");
+    console.log(subtractAge(new Date("2031-03-31"), { months: 1, days: 0 }));`;
+  const args = ["--no-harmony-temporal", "--input-type=module", "--eval", script];
+  const { stdout } = spawnSync(process.execPath, args, { cwd: root, encoding: "utf8" });
+  expect(stdout).toBe("2031-02-28T00:00:00.000Z\n");
+});
+
 it("a process keeps the Temporal that it has, and loads no polyfill", () => {
   const script = `const own = (globalThis.Temporal ??= {});
     await import("#runtime/versions/temporal.mjs");

@@ -5,6 +5,8 @@ import { weirCommand } from "./installation.ts";
 import { type ExportConfig, resolveExportConfig } from "./telemetry/export-config.ts";
 import { SETTINGS } from "./settings.ts";
 import { type AnyGroup, type ConfigOf, type Report, type Setting } from "./settings/setting.ts";
+// Every process and script reads its settings here, so all of them get `Temporal`.
+import "./versions/temporal.mjs";
 
 /** Environment variables by name, as in `process.env`. */
 export type Environment = Readonly<Record<string, string | undefined>>;

@@ -7,7 +7,6 @@ import { unblockStderr } from "./stdout.ts";
 import { createTelemetry, type Telemetry } from "./telemetry.ts";
 import { createTracer } from "./telemetry/create-tracer.ts";
 import { type Tracer } from "./telemetry/tracing.ts";
-import "./versions/temporal.mjs";
 import { UNSAFE_NODE } from "./versions/unsafe-node.ts";
 
 /** What a process provides to its composition root. */

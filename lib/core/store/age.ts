@@ -4,12 +4,12 @@ export interface Age {
   readonly days: number;
 }
 
-/** Subtracts a calendar duration in UTC. A day that the target month lacks becomes that month's last day. */
-export function subtractAge(time: Date, { months, days }: Age): Date {
-  const [year, month, day] = [time.getUTCFullYear(), time.getUTCMonth() - months, time.getUTCDate()];
-  const lastDay = new Date(Date.UTC(year, month + 1, 0)).getUTCDate();
-  const at = new Date(time);
-  at.setUTCFullYear(year, month, Math.min(day, lastDay));
-  at.setUTCDate(at.getUTCDate() - days);
-  return at;
+/**
+ * Subtracts a calendar duration in UTC. A day that the target month lacks becomes that month's last day. An invalid date,
+ * such as the end of a period without one, stays invalid.
+ */
+export function subtractAge(time: Date, age: Age): Date {
+  if (Number.isNaN(time.getTime())) return time;
+  const zoned = Temporal.Instant.fromEpochMilliseconds(time.getTime()).toZonedDateTimeISO("UTC");
+  return new Date(zoned.subtract(age).epochMilliseconds);
 }
