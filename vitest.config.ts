@@ -5,7 +5,7 @@ import { hasBothLogsTag, whyNoKafka } from "./test/support/kafka.ts";
 import { LongestFirst } from "./test/support/sequencer.ts";
 import { hasSlowCases, REPEAT_ON_KAFKA, type Tier, tierOf } from "./test/support/tiers.ts";
 
-const folders = "{lib,server,workers,sdk,cli,console,dev}";
+const folders = "{lib,server,workers,commands,sdk,cli,console,dev}";
 const files = globSync([`${folders}/**/*.test.ts`, "test/**/*.test.ts"], {
   cwd: import.meta.dirname,
   exclude: ["**/node_modules"],
@@ -79,7 +79,7 @@ const config: ViteUserConfig = defineConfig({
   test: {
     globalSetup: "./test/support/services.ts",
     // For --watch. Vitest cannot see which sources a test loads, or which ones run in the processes that it starts.
-    forceRerunTriggers: [`${import.meta.dirname}/{${folders},serve,commands,test}/**/*.{ts,tsx,mjs}`],
+    forceRerunTriggers: [`${import.meta.dirname}/{${folders},serve,test}/**/*.{ts,tsx,mjs}`],
     sequence: { sequencer: LongestFirst },
     reporters: ["default", ["./test/support/totals.ts", { noKafka }]],
     coverage: {

@@ -209,7 +209,7 @@ function defineRetention(retention: WeirCommand): void {
       'for a script: refuse to confirm any other settings than these, such as "WEIR_RETENTION=30d WEIR_RETENTION_DROP=true"',
     )
     .exitCodes(exitCodes)
-    .handler(() => execScript("retention", "server/retention/main.ts", argumentsOf(confirm)));
+    .handler(() => execScript("retention", "commands/retention/main.ts", argumentsOf(confirm)));
 }
 
 const MOVE_EXIT_CODES = {

@@ -6,7 +6,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { confirmRule } from "#postgres/retention/confirmed-rule.ts";
 
 import { describeRetentionOf } from "../../server/retention/where.ts";
-import { confirmRetention } from "../../server/retention/confirm.ts";
+import { confirmRetention } from "../../commands/retention/confirm.ts";
 import { shortRule } from "../support/retention.ts";
 import {
   append,

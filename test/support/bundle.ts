@@ -28,7 +28,7 @@ const BUNDLED = {
   ...SCRIPTS,
   doctor: "commands/doctor/main.ts",
   restore: "commands/restores/main.ts",
-  retention: "server/retention/main.ts",
+  retention: "commands/retention/main.ts",
   keys: "commands/keys/main.ts",
 };
 

@@ -6,7 +6,7 @@ import { type Fault, reportFaults } from "#postgres/consumers/worker-faults.ts";
 import { readConfirmedPeriods, savePeriods } from "#postgres/retention/confirmed-periods.ts";
 import { confirmRule, readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
 
-import { type Confirmation, confirmRetention } from "../../server/retention/confirm.ts";
+import { type Confirmation, confirmRetention } from "../../commands/retention/confirm.ts";
 import { useDatabase } from "../support/postgres/fixture.ts";
 
 // `weir retention confirm` while a worker's settings wait for consent, and the command has other settings or none.

@@ -23,7 +23,7 @@ import { type Logger } from "#runtime/log.ts";
 //   the worker has   the worker saves as confirmed   in force   reported
 //   24mo             24mo                            24mo       nothing
 //   13d, no events   13d                             13d        nothing
-//   13d              nothing                         13mo       13d waits for `weir retention confirm` (server/retention/)
+//   13d              nothing                         13mo       13d waits for `weir retention confirm` (commands/retention/)
 
 /** How long a running worker leaves confirmed settings alone, so that their rollout has time to replace the worker. */
 const ROLLOUT_MS = DAY_MS;

@@ -9,7 +9,7 @@ import { type RetentionRule, shortAge, shortDaysOf } from "./rule.ts";
 // Start here to learn how retention works. Each layer has it in a folder `retention/`. This follows the telemetry that /api sends
 // on 9 January, with WEIR_RETENTION_SHORT=7d. "store" stands for lib/event-store/postgres/retention/.
 //
-//   October      An operator confirms the rule (server/retention/confirm.ts, workers/retention/consent.ts). A worker gives each
+//   October      An operator confirms the rule (commands/retention/confirm.ts, workers/retention/consent.ts). A worker gives each
 //                table partition up to January a short part for /api (store/layout.ts), and records it (lib/postgres/retention/).
 //   7 January    A worker creates the part's table for 9 January (store/days.ts).
 //   9 January    PostgreSQL routes the events into that table. Nothing in the path of storing knows of retention.
