@@ -1,7 +1,8 @@
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
 import { subtractAge } from "#core/store/age.ts";
+import { DAY_MICROS } from "#core/time-units.ts";
 import { ALL, between, compareLong, type Query } from "../opensearch/filter/query.ts";
-import { ALL_DAYS, DAY_MICROS, dayOf, indexOfDay } from "../opensearch/index-ranges.ts";
+import { ALL_DAYS, dayOf, indexOfDay } from "../opensearch/index-ranges.ts";
 import { MAX_TERM_BYTES } from "../opensearch/mapping.ts";
 import { refresh } from "../opensearch/refresh.ts";
 import { narrow, search } from "../opensearch/search/view.ts";

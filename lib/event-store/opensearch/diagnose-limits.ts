@@ -1,10 +1,11 @@
+import { DAY_MICROS, DAY_MS } from "#core/time-units.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { type Cluster } from "./cluster.ts";
 import { between } from "./filter/query.ts";
-import { DAY_MICROS, dayOf, indexOfDay, spanOf } from "./index-ranges.ts";
+import { dayOf, indexOfDay, spanOf } from "./index-ranges.ts";
 import { readClusterIndices } from "./marks.ts";
 
 // The checks of `weir doctor` for limits that a healthy cluster meets only later, such as at the next new index.
@@ -105,7 +106,7 @@ export async function checkShardSize(
     }),
   ]);
   const perDay = count === 0 ? 0 : (count * bytesOf(all)) / (all.primaries.docs?.count || count);
-  const daysLeft = (spanOf(current).before - Date.now()) / 86_400_000;
+  const daysLeft = (spanOf(current).before - Date.now()) / DAY_MS;
   const bytes = (bytesOf(indices[current.index]) + perDay * daysLeft) / current.shards;
   const message = `At the rate of the last 24 hours, each shard of ${current.name} will have about ${Math.ceil(bytes / 1e9)} GB.`;
   if (bytes <= maxBytes) return { check, status: "ok", message };

@@ -1,11 +1,10 @@
 import { floorMicros } from "#core/encoding/timestamp.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { type FullKey } from "#core/store/writer.ts";
+import { DAY_MICROS, DAY_MS } from "#core/time-units.ts";
 import { type IndexRange } from "./catalog/indices.ts";
 
 /** The length of a day in microseconds. */
-export const DAY_MICROS = 86_400_000_000n;
-const DAY_MS = 86_400_000;
 
 /** The days that indices can hold: the years 0 to 9999. */
 export const ALL_DAYS: Omit<IndexRange, "name"> = { firstDay: -719_528, endDay: 2_932_897 };

@@ -1,5 +1,6 @@
 import { type StoredEvent } from "#core/event.ts";
 import { type Duplicate, type EventBatch } from "#core/store/writer.ts";
+import { HOUR_MS } from "#core/time-units.ts";
 
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
@@ -9,7 +10,7 @@ import { expiredWithin } from "./expired-ranges.ts";
 export type PastOutcomes = ReadonlyMap<StoredEvent, Omit<Duplicate, "event">>;
 
 /** Half of the shortest retention, which leaves room for a worker's clock to be behind. */
-const MIN_EXPIRED_AGE_MS = 12 * 3_600_000;
+const MIN_EXPIRED_AGE_MS = 12 * HOUR_MS;
 
 const RANGE = { topic: "$1", partition: "$2", logSince: "$3", from: "$4::int8", to: "$5::int8" };
 

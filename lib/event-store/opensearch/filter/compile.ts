@@ -15,6 +15,7 @@ import {
 import { wordsOf } from "#core/search/words.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 import { type Visibility } from "#core/tenants/visibility.ts";
+import { DAY_MS } from "#core/time-units.ts";
 
 import {
   ALL,
@@ -204,8 +205,6 @@ function compileLeaves(condition: FieldCondition, path: string, now: number): Ma
       return exactly(NONE);
   }
 }
-
-const DAY_MS = 86_400_000;
 
 /** Timestamps are indexed as text. That begins with the local date, which is less than a day from the instant. */
 function mayBeTimestamp(start: string, op: Operator, micros: bigint): Query {

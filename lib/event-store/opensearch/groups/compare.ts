@@ -1,3 +1,4 @@
+import { DAY_SECONDS } from "#core/time-units.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 
@@ -18,7 +19,6 @@ import { markStale, rangeSql } from "./stale-times.ts";
 
 /** Summing up a whole index can take long. */
 const TIMEOUT_MS = 600_000;
-const DAY_SECONDS = 86_400;
 
 /** What a day has. */
 export interface DayTotals {

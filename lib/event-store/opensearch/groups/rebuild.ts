@@ -1,4 +1,5 @@
 import { occurredAt } from "#core/event-time.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
@@ -27,7 +28,6 @@ const STEP_EVENTS = 4_096;
 const MAX_RANGES = 256;
 /** Below PostgreSQL's limit on an idle transaction. */
 const TIMEOUT_MS = 20_000;
-const DAY_MS = 86_400_000;
 
 const NEWEST_RANGES = `
 select ${rangeSql("span")} as range

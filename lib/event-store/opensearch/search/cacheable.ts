@@ -1,6 +1,7 @@
+import { DAY_MICROS } from "#core/time-units.ts";
+
 import { type IndexRow } from "../catalog/indices.ts";
 import { and, not, or, type Query } from "../filter/query.ts";
-import { DAY_MICROS } from "../index-ranges.ts";
 import { type Result, search, type View } from "./view.ts";
 
 // OpenSearch caches a shard's counts until the shard changes, with the request as the key. A range such as "the last 30

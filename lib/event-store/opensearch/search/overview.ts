@@ -1,5 +1,6 @@
 import { type Overview, type OverviewQuery, type TopValues, type TypeQuery } from "#core/store/search.ts";
 import { overviewBuckets } from "#core/store/summaries.ts";
+import { HOUR_MICROS } from "#core/time-units.ts";
 
 import { ALL, and, anyOf, between, MAX_PATTERN, patternOf } from "../filter/query.ts";
 import { aggregate } from "./cacheable.ts";
@@ -10,8 +11,6 @@ import { openView, type Reader, search } from "./view.ts";
 
 // These aggregate every event of their range. Their requests repeat, so OpenSearch's request cache has the result of each
 // shard that has not changed since.
-
-const HOUR_MICROS = 3_600_000_000n;
 
 /** Implements `EventSearch.overview`. */
 export async function readOverview(

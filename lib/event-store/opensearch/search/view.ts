@@ -1,5 +1,6 @@
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
 import { StoreTimeoutError } from "#core/store/store.ts";
+import { DAY_MICROS } from "#core/time-units.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { type TimeRange } from "../../time-range.ts";
@@ -7,7 +8,7 @@ import { type IndexRow, listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
 import { ClusterUnavailableError, type Failure, toError } from "../errors.ts";
 import { between, or, type Query } from "../filter/query.ts";
-import { DAY_MICROS, dayOf, indexOfDay } from "../index-ranges.ts";
+import { dayOf, indexOfDay } from "../index-ranges.ts";
 import { refreshCommitted } from "../refresh.ts";
 
 /** What reads need. */

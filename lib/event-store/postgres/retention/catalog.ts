@@ -1,6 +1,7 @@
 import { covers } from "#core/retention/sources.ts";
 import { type SizedShortDay } from "#core/store/forecast.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { millisSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
@@ -22,8 +23,6 @@ import { dateOf, PARTITIONS } from "../partitions/catalog.ts";
 //
 // The number is the id of the part's row in consumer.short_part. A table's day is read from its name and not from its bounds,
 // so listing the tables takes no lock on them.
-
-const DAY_MS = 86_400_000;
 
 /** To attach a table beside a long or late table, PostgreSQL reads all of that one while storing waits. So it may have this size at most. */
 export const MAX_READ_BYTES: number = 128 * 1024 * 1024;

@@ -1,4 +1,5 @@
 import { type TimeSpan } from "#core/store/periods.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { millisSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { purgeRemoved } from "#postgres/retention/deliveries.ts";
@@ -13,7 +14,6 @@ import { hasEvents, listAttachedParts, partTable } from "./catalog.ts";
 // Other tables have rows that belong to an event, such as its key. They cannot be deleted by their time alone, because events of
 // other sources have the same times as the removed events. So a row is deleted only if its event is no longer stored.
 
-const DAY_MS = 86_400_000;
 const PAGE_ROWS = 10_000;
 
 /** A table whose rows belong to events. */

@@ -1,5 +1,6 @@
 import { MAX_DAY_TABLES, SHORT_DAYS_AHEAD, type ShortRetention } from "#core/retention/rule.ts";
 import { periodOfSize, type TimeSpan } from "#core/store/periods.ts";
+import { DAY_MS } from "#core/time-units.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
@@ -18,7 +19,6 @@ import {
 
 // Creates the day tables of the short parts that catalog.ts shows.
 
-const DAY_MS = 86_400_000;
 /** A day's rows move out of the late table while storing waits. A day that has more rows there gets no table. */
 const MAX_MOVED_ROWS = 5_000;
 

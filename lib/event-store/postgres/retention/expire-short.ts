@@ -2,6 +2,7 @@ import { expiryOf } from "#core/retention/expiry.ts";
 import { KEEP_FOREVER, type ShortRetention } from "#core/retention/rule.ts";
 import { type ShortPeriod } from "#core/store/maintenance.ts";
 import { periodOfSize, type TimeSpan } from "#core/store/periods.ts";
+import { DAY_MS, HOUR_MS } from "#core/time-units.ts";
 import { millisSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
@@ -28,8 +29,6 @@ import { type AttachedPart, dayTable, listAttachedParts, partTable } from "./cat
 //   storing     Preserve what must outlive the events, record what has expired, raise the parts' log floors, and drop the day tables.
 //   nobody      Later, cleanup.ts deletes the keys and finished deliveries.
 
-const HOUR_MS = 3_600_000;
-const DAY_MS = 86_400_000;
 /** Rows of a late table are deleted while storing waits, so a period has about this many at most. */
 const MAX_LATE_ROWS = 20_000;
 

@@ -1,5 +1,6 @@
 import { type ShortRetention } from "#core/retention/rule.ts";
 import { type ShortMaintenance, type Task } from "#core/store/maintenance.ts";
+import { HOUR_MS } from "#core/time-units.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
@@ -37,8 +38,6 @@ export interface StoreShortRetention extends ShortMaintenance<Tx> {
   /** Keep the tables in line with the confirmed rule. They run without a rule too, because an earlier one may have left tables. */
   readonly tasks: readonly Task[];
 }
-
-const HOUR_MS = 3_600_000;
 
 /** See {@link StoreShortRetention}. */
 export function createShortRetention({
