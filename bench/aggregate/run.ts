@@ -5,7 +5,8 @@ import { choose, positive } from "../support/options.ts";
 import { VERSION_OPTIONS } from "../support/versions.ts";
 import { measureArrays, measureLongArrays } from "./arrays.ts";
 import { measureLargest } from "./largest.ts";
-import { measureOpenSearch } from "./opensearch.ts";
+import { compareStatistics } from "./opensearch/statistics.ts";
+import { compareStoring } from "./opensearch/storing.ts";
 import { measureCold, measureScan, measureSums } from "./queries.ts";
 import { measureRanges } from "./ranges.ts";
 import { measureReceived, measureViewer } from "./readers.ts";
@@ -42,9 +43,12 @@ export async function run(args: readonly string[]): Promise<void> {
   });
   const [events, rounds] = [positive(values, "events"), positive(values, "rounds")];
   if (values.opensearch) {
-    await using store = await openSearchStore(events, DAYS);
-    await using db = store.open({ poolSize: 2 });
-    return await measureOpenSearch(db, events, DAYS);
+    const all = choose(values.only, ["statistics", "scan", "arriving", "store"]);
+    const parts = all.filter((part) => part !== "store");
+    if (parts.length > 0)
+      await compareStatistics({ events, days: DAYS, rounds, refill: values.regroup, parts });
+    if (all.includes("store")) await compareStoring(values.against, rounds);
+    return;
   }
   const parts = choose(values.only, [
     "sums",

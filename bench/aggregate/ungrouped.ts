@@ -6,7 +6,7 @@ import { type StoredEvent } from "#core/event.ts";
 
 import { CHUNK, createChunk, FACET_EXTENSIONS } from "../search/events.ts";
 import { startSearchServer } from "../search/server.ts";
-import { type SearchStore } from "../search/store.ts";
+import { copyOf } from "../search/store.ts";
 import { alternate, printRatio } from "../support/rounds.ts";
 import { type Queries } from "./queries.ts";
 import { ALL } from "./questions.ts";
@@ -17,7 +17,6 @@ import { checkAgainstSql, medianMs } from "./repeated.ts";
 const UNGROUPED = 2_000;
 /** A dashboard that asks every second gets this many new events between its calls, in as many partitions. */
 const ARRIVING = 12;
-const COPY = "bench_ungrouped";
 
 /** Times the sum with ungrouped events in turns with the sum after they have been grouped, on one warm server. */
 export async function measureUngrouped({ store, rounds, against }: Queries): Promise<void> {
@@ -61,21 +60,6 @@ export async function measureUngrouped({ store, rounds, against }: Queries): Pro
     ours: took.arriving,
     ...compared,
   });
-}
-
-/** A copy of a store's database, which is dropped when it is disposed of. Nothing may be connected to the original. */
-async function copyOf(store: SearchStore): Promise<SearchStore> {
-  const urlOf = (database: string): string => new URL(`/${database}`, store.url).href;
-  async function run(statement: string): Promise<void> {
-    await using admin = store.open({ url: urlOf("template1") });
-    await admin.pool.query(statement);
-  }
-  const drop = (): Promise<void> => run(`drop database if exists ${COPY} with (force)`);
-  await drop();
-  const original = new URL(store.url).pathname.slice(1);
-  await run(`create database ${COPY} template ${original} strategy file_copy`);
-  const url = urlOf(COPY);
-  return { url, open: (options) => store.open({ ...options, url }), [Symbol.asyncDispose]: drop };
 }
 
 /** The events that follow the kept ones in the log. */

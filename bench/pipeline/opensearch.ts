@@ -1,10 +1,9 @@
 import { readSizes } from "#event-store/opensearch/maintenance/usage.ts";
 
-import { createServiceFolder, startLocalOpenSearch } from "../../test/support/local-services.ts";
 import { createTestCluster } from "../../test/support/opensearch.ts";
 import { install, type Installation } from "../support/installation.ts";
+import { hasMerged, startNode, withNode } from "../support/opensearch.ts";
 import { choose } from "../support/options.ts";
-import { treeCpuSeconds } from "../support/process-usage.ts";
 import { listRounded } from "../support/report.ts";
 import { printRatio, type Target } from "../support/rounds.ts";
 import { currentVersion } from "../support/versions.ts";
@@ -92,24 +91,14 @@ async function onPostgres(stack: AsyncDisposableStack, broker: BenchBroker): Pro
 }
 
 async function onOpenSearch(stack: AsyncDisposableStack, broker: BenchBroker): Promise<Contender> {
-  const { folder, remove } = createServiceFolder("weir-bench-");
-  stack.defer(remove);
-  const { nodes, stop } = await startLocalOpenSearch(folder, { jvmOptions: ["-Xms2g", "-Xmx2g"] });
-  stack.defer(stop);
-  const { url, pid } = nodes[0]!;
-  const cluster = stack.use(await createTestCluster({ urls: [url] }));
+  const node = stack.use(await startNode());
+  const cluster = stack.use(await createTestCluster({ urls: [node.url] }));
   const weir = stack.use(await install(await currentVersion(), broker, cluster.env));
   return {
-    weir: { ...weir, cpuSeconds: () => ({ ...weir.cpuSeconds(), opensearch: treeCpuSeconds(pid) }) },
+    weir: withNode(weir, node),
     store: {
       refresh: () => cluster.request({ method: "POST", path: "/_refresh" }),
-      async hasCaughtUp() {
-        const { _all: all } = await cluster.request<{ _all: { total: { merges: { current: number } } } }>({
-          method: "GET",
-          path: "/_stats/merge",
-        });
-        return all.total.merges.current === 0;
-      },
+      hasCaughtUp: () => hasMerged(cluster),
       async size() {
         // Merged segments stay on disk until a refresh and a flush have released them.
         for (const path of ["/_refresh", "/_flush"]) await cluster.request({ method: "POST", path });

@@ -5,8 +5,8 @@ import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { createServiceFolder, startLocalOpenSearch } from "../../test/support/local-services.ts";
 import { createTestCluster } from "../../test/support/opensearch.ts";
+import { startNode } from "../support/opensearch.ts";
 import { printRow } from "../support/report.ts";
 import { percentile } from "../support/statistics.ts";
 import { CHUNK, createChunk, DAYS, END, VOCABULARY } from "./events.ts";
@@ -60,7 +60,7 @@ export async function compareStores(
 ): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const postgres = createEventStore(db);
-  const opensearch = await fillOpenSearch(stack, db, rows, DAYS);
+  const opensearch = await fillOpenSearch(stack, db, rows);
   const scenarios = [...SCENARIOS, ...SCANS].filter(({ what }) => what.includes(only));
   const draw = (seed: number): Promise<Prepared> =>
     prepare(postgres, scenarios, createRandomInputs(rows, seed), times);
@@ -90,22 +90,14 @@ export async function compareStores(
 }
 
 /** Starts one node that ends with `stack`, and writes the events that `db` has to it. */
-export async function fillOpenSearch(
-  stack: AsyncDisposableStack,
-  db: Database,
-  rows: number,
-  days: number,
-): Promise<EventSearch> {
-  const { folder, remove } = createServiceFolder("weir-bench-");
-  stack.defer(remove);
-  const node = await startLocalOpenSearch(folder, { jvmOptions: ["-Xms2g", "-Xmx2g"] });
-  stack.defer(node.stop);
-  const cluster = stack.use(await createTestCluster({ urls: node.nodes.map(({ url }) => url) }));
+async function fillOpenSearch(stack: AsyncDisposableStack, db: Database, rows: number): Promise<EventSearch> {
+  const { url } = stack.use(await startNode());
+  const cluster = stack.use(await createTestCluster({ urls: [url] }));
   // PostgreSQL's data is kept between runs, and OpenSearch's is not.
   await db.pool.query("delete from events.opensearch_index; delete from events.committed_offsets");
   const writer = createOpenSearchWriter(cluster, db);
   for (let chunk = 0; chunk * CHUNK < rows; chunk++) {
-    const partitions = Map.groupBy(createChunk(chunk, rows, days), ({ position }) => position.partition);
+    const partitions = Map.groupBy(createChunk(chunk, rows, DAYS), ({ position }) => position.partition);
     const batches = [...partitions.values()].map((events) => ({ events, logSince: "-infinity" }));
     await transaction(db, await writer.write(batches));
   }

@@ -40,6 +40,7 @@ export interface SearchStore extends AsyncDisposable {
 const FILLERS = 3;
 const FILLER = "weir bench fill";
 const INDEXER = "weir bench index";
+const COPY = "bench_copy";
 /** Progress is reported every this many rows. */
 const STEP = 1_000_000;
 
@@ -105,6 +106,21 @@ export async function openSearchStore(
   await updateRollups(url);
   const owned = stack.move();
   return { url, open: (options) => open(url, options), [Symbol.asyncDispose]: () => owned.disposeAsync() };
+}
+
+/** A copy of a store's database, which is dropped when it is disposed of. Nothing may be connected to the original. */
+export async function copyOf(store: SearchStore): Promise<SearchStore> {
+  const urlOf = (database: string): string => new URL(`/${database}`, store.url).href;
+  async function run(statement: string): Promise<void> {
+    await using admin = store.open({ url: urlOf("template1") });
+    await admin.pool.query(statement);
+  }
+  const drop = (): Promise<void> => run(`drop database if exists ${COPY} with (force)`);
+  await drop();
+  const original = new URL(store.url).pathname.slice(1);
+  await run(`create database ${COPY} template ${original} strategy file_copy`);
+  const url = urlOf(COPY);
+  return { url, open: (options) => store.open({ ...options, url }), [Symbol.asyncDispose]: drop };
 }
 
 type Size = Pick<FillOptions, "rows" | "days" | "kind">;

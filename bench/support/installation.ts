@@ -38,6 +38,8 @@ export interface InstallOptions {
   readonly isPooled?: boolean;
   /** A database that gets this version's outbox, which Weir relays. Weir's own is "weir". */
   readonly outboxDatabase?: string;
+  /** A database to use, on a PostgreSQL of this machine. It gets no outbox, and is not removed. */
+  readonly databaseUrl?: string;
 }
 
 /** A server and a worker process with every role, on new topics and a PostgreSQL of their own. */
@@ -88,13 +90,14 @@ export async function install(
     countsRoundTrips = false,
     isPooled = false,
     outboxDatabase,
+    databaseUrl,
   }: InstallOptions = {},
 ): Promise<Installation> {
   await using stack = new AsyncDisposableStack();
   const { folder, remove } = createServiceFolder("weir-bench-");
   stack.defer(remove);
-  const postgres = await startLocalPostgres(folder, version.postgresSettings);
-  stack.defer(postgres.stop);
+  const postgres = databaseUrl ? undefined : await startLocalPostgres(folder, version.postgresSettings);
+  if (postgres !== undefined) stack.defer(postgres.stop);
   const id = randomUUID().slice(0, 8);
   const topics = {
     WEIR_TOPIC_EVENTS: `bench.events.${id}`,
@@ -113,7 +116,7 @@ export async function install(
     WEIR_WORKERS_PORT: String(workersPort),
     WEIR_LOG_FORMAT: "json",
     WEIR_KAFKA_BROKERS: broker?.address,
-    WEIR_DATABASE_URL: postgres.urlOf("weir"),
+    WEIR_DATABASE_URL: databaseUrl ?? postgres!.urlOf("weir"),
     WEIR_PERSIST_GROUP: `bench.persist.${id}`,
     WEIR_JWT_ALGORITHM: "HS256",
     WEIR_JWT_SECRET: secret,
@@ -136,7 +139,7 @@ export async function install(
       : undefined;
   const proxied = (url: string): string =>
     Object.assign(new URL(url), proxy && { port: String(proxy.port) }).href;
-  const outboxUrl = outboxDatabase && postgres.urlOf(outboxDatabase);
+  const outboxUrl = outboxDatabase && postgres?.urlOf(outboxDatabase);
   if (outboxUrl) {
     const sdk = (await import(pathToFileURL(join(version.root, "sdk/outbox.ts")).href)) as typeof OutboxSdk;
     await queryOnce(outboxUrl, sdk.OUTBOX_INSTALL_SQL);
@@ -174,15 +177,16 @@ export async function install(
   await client.connect();
   stack.defer(() => client.end());
   const token = await benchToken(secret);
+  const query = async (text: string): Promise<unknown> =>
+    (await client.query<[unknown]>({ text, rowMode: "array" })).rows[0]?.[0];
+  const dataFolder = String(await query("show data_directory"));
   const pids = {
     server: server.pid,
     ...(!serve && { workers: workers.pid }),
-    postgres: Number.parseInt(readFileSync(join(folder, "postgres", "postmaster.pid"), "utf8")),
+    postgres: Number.parseInt(readFileSync(join(dataFolder, "postmaster.pid"), "utf8")),
     ...(proxy && { proxy: proxy.pid }),
     ...(broker?.pid !== undefined && { kafka: broker.pid }),
   };
-  const query = async (text: string): Promise<unknown> =>
-    (await client.query<[unknown]>({ text, rowMode: "array" })).rows[0]?.[0];
   const owned = stack.move();
   return {
     port,
