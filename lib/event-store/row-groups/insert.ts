@@ -73,7 +73,7 @@ export function encodeInsert(group: NewGroup): Statement {
       bound(Math.max),
       times.length,
       bytesOf(times),
-      Buffer.from(group.severities),
+      compressIf(isCompressed, Buffer.from(group.severities)),
       ...group.attributes.map(encode),
       [...extensions.keys()],
       encodeArray("bytea", Array.from(extensions.values(), encode)),

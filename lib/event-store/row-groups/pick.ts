@@ -116,6 +116,10 @@ async function combine(picked: readonly Picked[], textBytes: number): Promise<Ne
     const all = toFloat64s(group.times);
     return rows.map((row) => all[row]!);
   });
+  const severities = picked.flatMap(({ group, rows }) => {
+    const all = decompressIf(group.is_compressed, group.severities);
+    return rows.map((row) => all[row]!);
+  });
   const attributes = ["types", "sources", "subjects", "tags"] as const;
   const extension = (at: number) => pickValues(picked, (group) => group.extension_values[at]!);
   return {
@@ -123,9 +127,7 @@ async function combine(picked: readonly Picked[], textBytes: number): Promise<Ne
     shortPart: first.short_part ?? undefined,
     index: first.opensearch_index ?? undefined,
     times: Float64Array.from(times),
-    severities: Uint8Array.from(
-      picked.flatMap(({ group, rows }) => rows.map((row) => group.severities[row]!)),
-    ),
+    severities: Uint8Array.from(severities),
     attributes: attributes.map((name) => pickValues(picked, (group) => group[name])),
     extensions: new Map(first.extensions.map((name, at) => [name, extension(at)])),
     terms: undefined,

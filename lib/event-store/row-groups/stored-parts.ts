@@ -95,11 +95,11 @@ export async function readStoredParts(
     last: row.last,
     isTemporary: false,
     times: row.times ?? undefined,
-    parts: new Map(parts.map((part, index) => [part, partOf(row, part, index)])),
+    parts: new Map(parts.map((part, index) => [part, partOf(row, index)])),
   }));
 }
 
-function partOf(row: Row, part: Part, index: number): Buffer | undefined {
+function partOf(row: Row, index: number): Buffer | undefined {
   const stored = row[`c${index}`] ?? undefined;
-  return stored && decompressIf(row.is_compressed && part !== "severity", stored);
+  return stored && decompressIf(row.is_compressed, stored);
 }
