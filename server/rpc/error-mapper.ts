@@ -1,14 +1,19 @@
 import { randomUUID } from "node:crypto";
 import { Code, ConnectError } from "@connectrpc/connect";
+import { StoreUnavailableError } from "#core/store/store.ts";
 import { type Logger } from "#runtime/log.ts";
 import { addDetails, type Failure, reasonOf, toConnectError } from "./errors.ts";
 
 /**
  * Maps anything thrown by a request to the error to respond with, which always has a reason. Expected errors pass
- * unchanged. Errors from connect-node (too large, unparsable, late) get their details added in place. Anything else is
- * a bug: it is logged once with a correlation id, and the response reveals only that id.
+ * unchanged, and if the event store was unavailable, the cause is logged. Errors from connect-node (too large, unparsable,
+ * late) get their details added in place. Anything else is a bug: it is logged once with a correlation id, and the response
+ * reveals only that id.
  */
 export type ErrorMapper = (error: unknown, method: string) => ConnectError;
+
+/** During an outage every request fails alike, so each method logs the cause only this often. */
+const OUTAGE_LOG_INTERVAL_MS = 10_000;
 
 /** Creates the error mapper of a server. `readLimitBytes` is connect-node's message size limit. */
 export function createErrorMapper(log: Logger, readLimitBytes: number): ErrorMapper {
@@ -37,8 +42,17 @@ export function createErrorMapper(log: Logger, readLimitBytes: number): ErrorMap
       metadata: { correlationId },
     });
   };
+  const outageLoggedAt = new Map<string, number>();
+  /** The response does not say why, and the store's health checks may never see a failure that passes. */
+  const logOutage = (error: StoreUnavailableError, method: string): void => {
+    const now = performance.now();
+    if (now - (outageLoggedAt.get(method) ?? -Infinity) < OUTAGE_LOG_INTERVAL_MS) return;
+    outageLoggedAt.set(method, now);
+    log.warn("A request failed, because the event store is unavailable", { method, error });
+  };
   return (error, method) => {
     if (!(error instanceof ConnectError)) return unexpected(error, method);
+    if (error.cause instanceof StoreUnavailableError) logOutage(error.cause, method);
     if (reasonOf(error) !== undefined) return error;
     if (error.code === Code.ResourceExhausted) return tooLarge(error);
     const details = LIBRARY_ERRORS[error.code];

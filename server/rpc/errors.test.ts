@@ -2,8 +2,9 @@ import { fromJson } from "@bufbuild/protobuf";
 import { base64Decode } from "@bufbuild/protobuf/wire";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { errorFromJsonBytes } from "@connectrpc/connect/protocol-connect";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { type Violation } from "#core/reason.ts";
+import { StoreUnavailableError } from "#core/store/store.ts";
 import { BadRequestSchema, ErrorInfoSchema, RetryInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { type Logger, type LogFields } from "#runtime/log.ts";
 import { createErrorMapper } from "./error-mapper.ts";
@@ -15,6 +16,7 @@ import {
   reasonOf,
   toConnectError,
 } from "./errors.ts";
+import { toReadError } from "./read-errors.ts";
 
 const violation = (reason: Violation["reason"], field: string): Violation => ({
   field,
@@ -146,6 +148,19 @@ describe("the error mapper", () => {
     const error = toConnectError({ code: Code.NotFound, reason: "EVENT_NOT_FOUND", message: "" });
     expect(mapError(error, "m")).toBe(error);
     expect(lines).toEqual([]);
+  });
+
+  it("logs why the store is unavailable, once in ten seconds for each method", () => {
+    using clock = vi.spyOn(performance, "now").mockReturnValue(0);
+    const warn = vi.fn<Logger["warn"]>();
+    const map = createErrorMapper({ ...log, warn }, 1_024);
+    const cause = new StoreUnavailableError("A shard of OpenSearch did not respond.");
+    for (const method of ["a", "a", "b"]) map(toReadError(cause), method);
+    clock.mockReturnValue(10_000);
+    map(toReadError(cause), "a");
+    expect(warn.mock.calls.map(([, fields]) => fields)).toEqual(
+      ["a", "b", "a"].map((method) => ({ method, error: cause })),
+    );
   });
 
   it.each<[keyof typeof Code, Failure["reason"], object]>([
