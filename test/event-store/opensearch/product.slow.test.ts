@@ -2,11 +2,9 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { checkStore } from "#event-store/diagnose.ts";
-import { mendGroups } from "#event-store/opensearch/groups/upkeep.ts";
 import { findLosses } from "../../../cli/deliveries/verify/doubts.ts";
 import { createWeirClient } from "../../../sdk/index.ts";
 import { readCompleteness, runCli } from "../../support/cli/status.ts";
-import { silentLogger } from "../../support/logger.ts";
 import { rejectionOf } from "../../support/server/clients.ts";
 import { checkLosses, loseEvents, useOpenSearch } from "./fixture.ts";
 import { logOf, type Product, startProduct } from "./product.ts";
@@ -87,6 +85,11 @@ test("while the cluster is unreachable, ingest continues, and storing and delive
         message: expect.stringContaining("OpenSearch is unavailable"),
       });
     }
+    const erasing = fixture.clients.erasures.startErasure({ filter: "id = before" });
+    expect(await rejectionOf(erasing)).toMatchObject({ reason: "DATABASE_UNAVAILABLE" });
+    await expect
+      .poll(() => logOf(fixture.weir.server))
+      .toMatch(/StartErasure.*Cannot connect to OpenSearch.*the event store is unavailable/);
     expect(await count("delivery.delivery where state = 'FAILED'")).toBe(0);
     const page = (path: string) => fetch(`${fixture.weir.baseUrl}/${path}`);
     await expect
@@ -155,10 +158,6 @@ test("a lost event fails the status, the audit and the doctor, until the loss is
   expect(await findLosses(client)).toEqual([expect.stringContaining(loss)]);
   expect(await readCompleteness(fixture.weir)).toMatchObject({ complete: false, mayBeLost: true });
 
-  await mendGroups(
-    { cluster: suite.cluster, db, extensions: [], log: silentLogger },
-    new AbortController().signal,
-  );
   const { stdout, stderr: notice } = await cli("audit", "--acknowledge-loss", "--json");
   expect(notice).toContain("Acknowledged the loss of 1 event from");
   // The record is still in Kafka, so its offset stays unaccounted for.

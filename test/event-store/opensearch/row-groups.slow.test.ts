@@ -8,7 +8,8 @@ import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine } from "#core/filter/examine.ts";
 import { totalsOfAll } from "#core/testing/aggregation.ts";
-import { discardGroups, readGroupProgress } from "#event-store/index.ts";
+import { acknowledgeIndexLosses, discardGroups, readGroupProgress } from "#event-store/index.ts";
+import { markStale } from "#event-store/opensearch/groups/stale-times.ts";
 import { updateGroups } from "#event-store/opensearch/groups/upkeep.ts";
 import { createOpenSearchMaintenance } from "#event-store/opensearch/index.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -26,6 +27,7 @@ import {
 } from "../../support/event-store/statistics-cases.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { type EventSketch, openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
+import { holdBack } from "../../support/postgres/hold-back.ts";
 import { createRandom } from "../../support/random.ts";
 import { checkLosses, loseEvents, settleGroups } from "./fixture.ts";
 import { Installation } from "./row-groups.ts";
@@ -214,6 +216,18 @@ test("a retried batch and a rewind count once, and a record that can be stored o
   await expectGrouped(weir, events);
 });
 
+test("more stale ranges than one search can have are read and rebuilt", async () => {
+  const weir = await openGrouped();
+  const events = records(0, 2_400, () => ({ subject: "one" }));
+  await weir.commit(events);
+  const everyFourth = Array.from({ length: 600 }, (_, index) => NOW - DAY_MS + 4 * index);
+  const ranges = everyFourth.map((from) => ({ from, before: from + 1 }));
+  await transaction(weir.db, (tx) => markStale(tx, ranges));
+  expect(await expectAnswer(weir, events)).toBe(600);
+  await weir.settle();
+  await expectGrouped(weir, events);
+});
+
 test("an adopted document counts at once, and only once after its own offset is skipped and then read", async () => {
   const weir = await openGrouped();
   const [first, next] = records(0, 2) as [StoredEvent, StoredEvent];
@@ -269,6 +283,66 @@ test("lost documents are reported before they leave the groups, and a repair bri
   await weir.settle();
   await expectGrouped(weir, events);
   expect(await checkLosses(weir.cluster, weir.db)).toEqual({});
+});
+
+test("a lost event that its producer sends again counts once as soon as the loss is acknowledged", async () => {
+  const weir = await openGrouped();
+  const events = records(0, 3);
+  await weir.commit(events);
+  await loseEvents(weir.cluster, events[1]!.event.id);
+  await checkLosses(weir.cluster, weir.db);
+  const resent = { ...events[1]!, position: { ...events[1]!.position, offset: 3n } };
+  await weir.commit([resent]);
+  await acknowledgeIndexLosses(weir.db.pool);
+  await expectAnswer(weir, events.with(1, resent));
+  await weir.settle();
+  await expectGrouped(weir, events.with(1, resent));
+});
+
+test("a day is compared although it has a document whose offset is never committed", async () => {
+  const weir = await Installation.open();
+  const events = records(0, 4);
+  await weir.commit(events.slice(0, 3));
+  await weir.write(events.slice(3));
+  await weir.settle();
+  expect(await weir.compare()).toEqual({ agreeingEvents: 3, differences: [] });
+  await weir.erase([events[1]!], "fails");
+  await weir.mend();
+  expect(await weir.groupText()).not.toContain("-1.");
+});
+
+test("an erasure that meets an uncommitted document lets storing continue while it replaces the groups of other events", async () => {
+  const weir = await openGrouped();
+  const events = records(0, 3);
+  await weir.commit(events.slice(0, 2));
+  const commit = await weir.write(events.slice(2));
+  let erasing: Promise<void>;
+  {
+    await using held = await holdBack(weir.db, "events.row_group", "insert");
+    erasing = weir.erase(events.slice(1));
+    await expect.poll(() => held.count()).toBe(1);
+    const text = "lock table consumer.checkpoint in row exclusive mode nowait";
+    await expect(transaction(weir.db, (tx) => tx.query({ text }))).resolves.toBeDefined();
+  }
+  await erasing;
+  await commit();
+  expect(await weir.groupText()).not.toMatch(/-[12]\./);
+  await weir.settle();
+  await expectGrouped(weir, withErased(events, events.slice(1)));
+});
+
+test("events at the ends of time and without payloads are stored, erased and rebuilt, and their groups agree", async () => {
+  const weir = await openGrouped();
+  const times = ["0000-01-01T00:00:00Z", "1969-12-31T23:59:59.999999Z", "9999-12-31T23:59:59.999999Z"];
+  const sent = records(0, 6, (offset) => ({ time: times[offset % 3]!, data: undefined }));
+  await weir.commit(sent);
+  await expectGrouped(weir, sent);
+  await weir.erase(sent.slice(3));
+  const events = withErased(sent, sent.slice(3));
+  await expectGrouped(weir, events);
+  await transaction(weir.db, discardGroups);
+  await weir.settle();
+  await expectGrouped(weir, events);
 });
 
 test("an erasure leaves no value in any group, joined or not, and reads no other document", async () => {

@@ -8,12 +8,11 @@ import { fullKeyOf } from "#core/store/writer.ts";
 import { compareAllGroups } from "#event-store/opensearch/groups/compare.ts";
 import { mendGroups } from "#event-store/opensearch/groups/upkeep.ts";
 import { createOpenSearchStore } from "#event-store/opensearch/index.ts";
-import { decompressIf } from "#event-store/row-groups/compression.ts";
-import { GROUP_COLUMNS, splitColumns, type StoredGroup } from "#event-store/row-groups/pick.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 
 import { createTestDatabase } from "../../support/database.ts";
+import { readGroupText } from "../../support/event-store/row-groups.ts";
 import { NOW } from "../../support/event-store/statistics-cases.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { createTestCluster, type TestCluster } from "../../support/opensearch.ts";
@@ -94,16 +93,7 @@ export class Installation {
     return (await this.db.pool.query<{ events: number }>(text)).rows.map(({ events }) => events);
   }
 
-  /** Every name and value in every group, including the groups that queries no longer use. */
-  async groupText(): Promise<string> {
-    const { rows } = await this.db.pool.query<StoredGroup>(`select ${GROUP_COLUMNS} from events.row_group`);
-    return rows
-      .flatMap((group) => [
-        ...[group.subjects, ...group.extension_values].map(
-          (each) => each && decompressIf(group.is_compressed, each),
-        ),
-        ...[...splitColumns(group, "payload"), ...splitColumns(group, "list")].flat(),
-      ])
-      .join("\n");
+  groupText(): Promise<string> {
+    return readGroupText(this.db.pool);
   }
 }

@@ -7,6 +7,8 @@ import { type EndRows, LOG_ENDS, toLogEnds } from "./passed.ts";
 // Weir never deletes a document from a listed index, and a document keeps its offset. So an index has lost events if it
 // has fewer documents below the committed offsets than the commits have added. Newer events cannot make up for them.
 
+const DAY_MS = 86_400_000;
+
 /** What PostgreSQL knows about the number of events in an index. */
 export interface CountedIndex extends IndexRow {
   /** How many documents the commits have counted. */
@@ -76,12 +78,18 @@ export async function listIndexLosses(db: Pick<Tx, "query">): Promise<readonly I
   return (await db.query<IndexLoss>({ text: LOSSES })).rows;
 }
 
+// Results count as complete from now on, but the row groups may still have the lost events, and have those twice that
+// their producers have sent again. So they become stale in the same statement.
 const ACKNOWLEDGE = `
-with lost as (${LOSSES} for no key update)
+with lost as (${LOSSES} for no key update), stale as (
+  insert into events.opensearch_stale_time (times)
+  select int8multirange(int8range(lower(days) * ${DAY_MS}::int8, upper(days) * ${DAY_MS}::int8))
+  from events.opensearch_index where id in (select id from lost)
+)
 update events.opensearch_index as known set count_adjustment = count_adjustment - missing_events, missing_events = 0
 from lost where known.id = lost.id returning lost.name, lost.missing`;
 
-/** Stops expecting the events of every loss that {@link listIndexLosses} lists, and returns those losses. */
+/** Stops expecting the events of every loss that {@link listIndexLosses} lists, has their indices' row groups rebuilt, and returns those losses. */
 export async function acknowledgeIndexLosses(db: Pick<Tx, "query">): Promise<readonly IndexLoss[]> {
   return (await db.query<IndexLoss>({ text: ACKNOWLEDGE })).rows;
 }

@@ -12,7 +12,7 @@ import { spanOf } from "../index-ranges.ts";
 import { joinPartitions } from "../log/positions.ts";
 import { refreshView, searchEach, type View } from "../search/view.ts";
 import { deleteGroups } from "./delete.ts";
-import { markStale, rangeSql } from "./stale-times.ts";
+import { IS_DUE, markStale, rangeSql } from "./stale-times.ts";
 
 // Documents can change without a commit: a worker that has lost its partition can write one late, the cluster can lose some,
 // and either database can be restored to before an erasure. The number of a day's events or the size of its payloads shows that.
@@ -57,7 +57,7 @@ export async function compareAllGroups(
   };
 }
 
-/** Compares the groups of an index with its documents, day by day. It leaves out the days with stale times. */
+/** Compares the groups of an index with its documents, day by day. It leaves out the days that are due for a rebuild. */
 export async function compareGroups(
   cluster: Cluster,
   db: Pick<Tx, "query">,
@@ -84,9 +84,10 @@ const EMPTY: DayTotals = { events: 0, payloadBytes: 0 };
 
 const IS_ERASING = "select from admin.erasure where state = 'RUNNING' limit 1";
 
+// Times that only wait for a document have the groups of all that storing has passed, and they may wait forever.
 const SNAPSHOT = `
 select ${LOG_ENDS} as ends, exists (${IS_ERASING}) as is_erasing,
-  array(select ${rangeSql("span")} from unnest((select range_agg(times) from events.opensearch_stale_time)) as span) as stale,
+  array(select ${rangeSql("span")} from unnest((select range_agg(times) from events.opensearch_stale_time where ${IS_DUE})) as span) as stale,
   array(
     select json_build_object('day', extract(epoch from day) / ${DAY_SECONDS}, 'events', sum(events), 'payloadBytes', sum(payload_bytes))
     from events.row_group where opensearch_index = $1 and replaced_at is null group by day

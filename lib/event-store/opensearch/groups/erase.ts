@@ -34,12 +34,25 @@ export async function eraseInGroups(
   events: readonly ErasedEvent[],
   extensions: readonly string[],
 ): Promise<void> {
-  const ends = await readLogEnds(tx);
-  // A worker that is about to commit such a document has its old content in memory.
-  if (events.some(({ document }) => document !== undefined && !isPassed(ends, document)))
-    await changeVersion(tx);
   await deleteGroups(tx, "replaced_at is not null");
+  const ends = await readLogEnds(tx);
+  const { passed = [], awaited = [] } = Object.groupBy(events, ({ document }) =>
+    document === undefined || isPassed(ends, document) ? "passed" : "awaited",
+  );
+  await replaceRows(tx, passed, extensions);
+  if (awaited.length === 0) return;
+  // A worker that is about to commit such a document has its old content in memory. This comes last, because it pauses storing.
+  await changeVersion(tx);
+  // Most have no row yet, so a row with the same offset and time may be that of another log's event.
+  const unsure = awaited.map((event) => ({ ...event, document: undefined }));
+  await replaceRows(tx, unsure, extensions);
+}
 
+async function replaceRows(
+  tx: Tx,
+  events: readonly ErasedEvent[],
+  extensions: readonly string[],
+): Promise<void> {
   const eventsByPlace = Map.groupBy(events, ({ index, time }) => `${index} ${time}`);
   const removedRows = new Map<ErasedEvent, number>();
   const times = events.map(({ time }) => time);
