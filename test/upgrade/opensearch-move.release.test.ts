@@ -1,13 +1,16 @@
 /** @module-tag kafka */
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { readMove } from "#event-store/opensearch/catalog/move.ts";
 
+import { toPlainEvent } from "../../sdk/cloudevents/plain-event.ts";
+import { requestStats } from "../../sdk/stats/stats.ts";
 import { startDeliveryFixture, type TestSubscription } from "../support/deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
 import { rewind, textOf, until, untilCompleted } from "../support/erasures/fixture.ts";
+import { ALL_AGREE, auditGroups, readGroupText } from "../support/event-store/row-groups.ts";
 import { runStoreCommand, startStoreCommand } from "../support/cli/store-command.ts";
 import { openDatabase } from "../support/postgres/fixture.ts";
 import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
@@ -53,6 +56,18 @@ async function exported({ search }: Clients, filter: string) {
   return (await Array.fromAsync(search.exportEvents({ filter }))).flatMap(({ events }) => events);
 }
 
+/** Expects statistics to count each event of the bulk and each live one once. */
+async function expectCountedOnce({ search }: Clients): Promise<void> {
+  const query = { filter: `source = "${bulk!.source}" OR source = "/live"`, by: ["source"] };
+  const readStats = () => requestStats({ search, toEvent: toPlainEvent }, query);
+  const { groups } = await vi.waitUntil(async () => {
+    const stats = await readStats();
+    return stats.complete && stats;
+  }, 60_000);
+  const counts = Object.fromEntries(groups.map(({ key, count: events }) => [key[0], events]));
+  expect(counts).toEqual({ [bulk!.source]: BULK, "/live": live.length });
+}
+
 async function count(table: string): Promise<number> {
   return (await db.pool.query<{ count: number }>(`select count(*)::int from ${table}`)).rows[0]!.count;
 }
@@ -86,7 +101,11 @@ beforeAll(async () => {
   await webhook.publish(TIMED, TIMELESS);
   await paused.publish({ id: "pending", data: "kept" });
   await bulk.publish(
-    ...Array.from({ length: BULK }, (_, at) => ({ id: `n${at}`, subject: `s${at}`, data: `secret${at}.` })),
+    ...Array.from({ length: BULK }, (_, at) => ({
+      id: `n${at}`,
+      subject: `subject-n${at}.`,
+      data: `secret${at}.`,
+    })),
   );
   await until(async () => (await count("delivery.delivery where state = 'DELIVERED'")) === 2);
   before = await exported(old.clients, `source = "${webhook.source}"`);
@@ -143,6 +162,8 @@ test.runIf(hasHistory())(
     api = await clientsOf(upgraded);
     const firstOfEach = `source = "${bulk!.source}" offset < 10`;
     const erasure = await eraseUntil(api, firstOfEach, "store move");
+    await expect.poll(() => count("events.row_group")).toBeGreaterThan(0);
+    await expectCountedOnce(api);
 
     using second = startStoreCommand(databaseUrl, cluster, "move --yes");
     const move = { hasEnded: false };
@@ -157,6 +178,8 @@ test.runIf(hasHistory())(
     await expect.poll(() => textOf(upgraded.log())).toContain("The events have moved");
     await sendLive(api);
     expect(await rejectionOf(api.search.searchEvents({}))).toMatchObject({ reason: "DATABASE_UNAVAILABLE" });
+    const counting = Array.fromAsync(api.search.aggregateEvents({}));
+    expect(await rejectionOf(counting)).toMatchObject({ reason: "DATABASE_UNAVAILABLE" });
 
     await migrate({ url: databaseUrl, logger: silentLogger });
     moved = await clientsOf(
@@ -166,6 +189,13 @@ test.runIf(hasHistory())(
     const erased = await exported(moved, firstOfEach);
     expect(erased.length).toBeGreaterThan(20);
     expect(textOf(erased)).not.toContain("secret");
+    await expectCountedOnce(moved);
+    await expect.poll(() => auditGroups(moved!)).toEqual(ALL_AGREE);
+    await expectCountedOnce(moved);
+    const groupText = await readGroupText(db.pool);
+    const hasSubject = (id: string): boolean => groupText.includes(`subject-${id}.`);
+    expect(erased.map(({ cloudEvent }) => cloudEvent!.id).filter(hasSubject)).toEqual([]);
+    expect(hasSubject(`n${BULK - 1}`)).toBe(true);
   },
   SLOW,
 );
@@ -217,9 +247,16 @@ test.runIf(hasHistory())(
     const erasure = await eraseUntil(moved!, "id = timed", "store clean");
     expect(await store("clean")).toContain("Nothing was changed");
     expect(await count("events.moved_event")).toBeGreaterThan(BULK);
-    await store("clean --yes");
+    await expect.poll(() => auditGroups(moved!)).toEqual(ALL_AGREE);
+    const cleaning = { hasEnded: false };
+    const cleaned = store("clean --yes").finally(() => (cleaning.hasEnded = true));
+    while (!cleaning.hasEnded) await sendLive(moved!);
+    await cleaned;
+    await expectCountedOnce(moved!);
+    expect(await auditGroups(moved!)).toEqual(ALL_AGREE);
     await untilCompleted(moved!, erasure);
-    expect([await count("events.event"), await count("events.row_group")]).toEqual([0, 0]);
+    const ofPostgres = "events.row_group where opensearch_index is null";
+    expect([await count("events.event"), await count(ofPostgres)]).toEqual([0, 0]);
     expect(await exported(moved!, `source = "${bulk!.source}"`)).toHaveLength(BULK);
   },
   SLOW,
