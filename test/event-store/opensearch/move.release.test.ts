@@ -3,23 +3,24 @@ import { expect, onTestFinished, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { type EventReader } from "#core/store/store.ts";
 import { fullKeyOf } from "#core/store/writer.ts";
+import { readStoreChoice, USES_OPENSEARCH } from "#event-store/installation.ts";
 import { beginRemoval, listIndices } from "#event-store/opensearch/catalog/indices.ts";
 import { documentId } from "#event-store/opensearch/document.ts";
+import { compareAllGroups } from "#event-store/opensearch/groups/compare.ts";
 import { dayOf, indexOfDay } from "#event-store/opensearch/index-ranges.ts";
 import { createOpenSearchStore } from "#event-store/opensearch/index.ts";
 import { readAliases } from "#event-store/opensearch/indices.ts";
 import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
-import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
-import { transaction } from "#postgres/db/tx.ts";
-import { readStoreChoice, USES_OPENSEARCH } from "#event-store/installation.ts";
-import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
-import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
+import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
+import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
 
 import { type EventSketch, openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { expire, persistBatch } from "../../support/persist.ts";
-import { useOpenSearch } from "./fixture.ts";
+import { settleGroups, useOpenSearch } from "./fixture.ts";
 import { runStoreCommand } from "../../support/cli/store-command.ts";
 import { confirmRetention } from "../../support/retention.ts";
 
@@ -115,6 +116,11 @@ test("a move follows rewinds and recreated topics between its runs, and suspends
     },
   });
   expect((await moved.fetch(db.pool, stored.map(fullKeyOf))).map(digest)).toEqual(stored.map(digest));
+  await settleGroups({ cluster: suite.cluster, db });
+  expect(await compareAllGroups(suite.cluster, db, new AbortController().signal)).toEqual({
+    agreeingEvents: stored.length,
+    differences: [],
+  });
 
   // Only new and adopted events get deliveries.
   const repeats = [early!, reread!, ofOldTopic!, ofNewTopic!].map((each, at) => ({

@@ -20,6 +20,7 @@ import { bundledWeir } from "../../support/cli/bundled-weir.ts";
 import { runCli } from "../../support/cli/status.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
+import { ALL_AGREE, auditGroups } from "../../support/event-store/row-groups.ts";
 import {
   createServiceFolder,
   type LocalOpenSearchNode,
@@ -80,7 +81,13 @@ const send = <Body>(method: Request["method"], path: string, body?: object) =>
 const check = () => checkLosses(cluster, db);
 const TIME = new Date().toISOString();
 const numbered = (prefix: string, count: number) =>
-  Array.from({ length: count }, (_, at) => ({ id: `${prefix}-${at}`, time: TIME }));
+  Array.from({ length: count }, (_, at) => ({
+    id: `${prefix}-${at}`,
+    time: TIME,
+    datacontenttype: "application/json",
+    data: '{"units":2}',
+  }));
+const sumUnits = () => client.stats({ filter: 'source = "/test-*"', sum: "data.units" });
 const blockWith = (text: string): string =>
   blocksOf("docs/operating/opensearch.md").find((block) => block.text.includes(text))!.text;
 
@@ -116,10 +123,17 @@ async function repair(missing: number): Promise<void> {
   await expect
     .poll(async () => (await fetch(`http://127.0.0.1:${port}/metrics`)).text())
     .toMatch(/^weir_losses_unacknowledged\{.*\} 1$/m);
+  expect(await sumUnits()).toMatchObject({ complete: false, mayBeLost: true });
 
   await runBlock("consumers restart");
   await expect.poll(check, PATIENT).toEqual({});
+  const duringRebuild = await sumUnits();
   expect(await runCli(fixture.weir, "audit")).toMatchObject({ code: 0 });
+  await expect.poll(() => auditGroups(fixture.clients), PATIENT).toEqual(ALL_AGREE);
+  // Each event has a delivery, which PostgreSQL has kept.
+  const { rowCount } = await db.pool.query("select distinct source, event_id from delivery.delivery");
+  const sum = String(2 * rowCount!);
+  expect([duringRebuild, await sumUnits()]).toMatchObject([{ sum }, { sum, complete: true }]);
   expect([await findings("STORED_EVENTS_LOST"), await findings("INDICES_UNUSABLE")]).toEqual([[], []]);
   await worker.stop();
   worker = await fixture.weir.startWorker();
