@@ -5,7 +5,7 @@ import { OPENSEARCH_PARTS, tortureOpenSearch } from "./opensearch.ts";
 
 const EVENTS = 3_000;
 
-test(`on three nodes, ${EVENTS} events and their repeats survive SIGKILLs of a worker, a node and PostgreSQL: each is on two nodes, and has one delivery for each subscription`, async () => {
+test(`on three nodes, ${EVENTS} events and their repeats survive SIGKILLs of a worker, a node and PostgreSQL: each is on two nodes, and has one delivery for each subscription, and no sum is wrong`, async () => {
   const seed = randomInt(2 ** 31);
   const say = (line: string): void => void process.stderr.write(`  opensearch faults: ${line}\n`);
   say(`seed ${seed}`);
@@ -20,7 +20,15 @@ test(`on three nodes, ${EVENTS} events and their repeats survive SIGKILLs of a w
     repeats: 500,
     primaries: copy,
     replicas: copy,
+    sums: { wrong: [], unerased: [] },
+    groups: { differences: [], otherEvents: 0, isSumRight: true },
     subscriptions: { all: { accepted: EVENTS, deliveries: { DELIVERED: EVENTS } } },
-    audit: { stored: EVENTS + result.notices, deadLetters: 500, skipped: 0, unaccounted: 0, contradicted: 0 },
+    audit: {
+      stored: EVENTS + result.sums.events + result.notices,
+      deadLetters: 500,
+      skipped: 0,
+      unaccounted: 0,
+      contradicted: 0,
+    },
   });
 }, 1_200_000);

@@ -4,13 +4,16 @@ import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { type Cluster } from "#event-store/opensearch/cluster.ts";
 
 import { type CloudEvent } from "../../sdk/index.ts";
+import { areGroupsBuilt, auditGroups, type GroupAudit } from "../support/event-store/row-groups.ts";
+import { createClients } from "../support/server/clients.ts";
 import { createTestCluster } from "../support/opensearch.ts";
 import { createEvent, DELIVER_SETTINGS, type DeliverResult, tortureDelivery } from "./deliver.ts";
-import { type KillOptions } from "../support/kills.ts";
+import { type KillOptions, poll } from "../support/kills.ts";
 import { createLedger, type EventName, type Row, type Verdict } from "../support/ledger.ts";
 import { NODES, type Part, startPlatform } from "./platform.ts";
 import { openPool } from "../support/postgres/query.ts";
 import { type Audit, auditLog, untilStored } from "./audit.ts";
+import { isOfSums, startSums, type SumsVerdict } from "./sums.ts";
 import { payloadOf } from "./webhook-receiver.ts";
 
 /** What a run on OpenSearch kills. The first three are one of each kind. */
@@ -32,6 +35,10 @@ export interface OpenSearchResult extends DeliverResult {
   /** Weir's own events. On a busy machine, requests time out and circuits open. */
   readonly notices: number;
   readonly audit: Audit;
+  /** The sums and erasures during the faults, and how many events they have added. */
+  readonly sums: SumsVerdict & { readonly events: number };
+  /** The row groups at the end, and whether they alone give the right sum. */
+  readonly groups: GroupAudit & { readonly isSumRight: boolean };
   /** Each node's percentage of the documents, with their replicas. */
   readonly shares: Readonly<Record<string, number>>;
 }
@@ -54,7 +61,7 @@ const SETTINGS = {
 
 /**
  * Sends events and repeats through two workers to three nodes and to flaky webhooks, while parts are killed. Then compares
- * both copies of the documents, and the deliveries, with what was acknowledged.
+ * both copies of the documents, the row groups and the deliveries with what was acknowledged. See also sums.ts.
  */
 export async function tortureOpenSearch(
   options: KillOptions<Part> & { readonly events: number },
@@ -63,8 +70,11 @@ export async function tortureOpenSearch(
   await using platform = await startPlatform({ opensearch: true, secondWorker: true, env: SETTINGS });
   say("the platform is running");
   const began = Date.now();
+  const timeOf = (index: number): Date => new Date(began - SPAN_MS * (1 - index / events));
   const create = (index: number, extensions = {}): CloudEvent =>
-    createEvent(index, CUSTOMERS, new Date(began - SPAN_MS * (1 - index / events)), extensions);
+    createEvent(index, CUSTOMERS, timeOf(index), extensions);
+  let latest = 0;
+  await using summing = startSums(platform, () => timeOf(latest));
   const ledger = createLedger(events);
   let repeats = 0;
   for (let index = 0; index < events; index++) repeats += repeatedAt(index).length;
@@ -79,6 +89,7 @@ export async function tortureOpenSearch(
       customers: CUSTOMERS,
       stallMs: PATIENCE_MS,
       eventsAt(index) {
+        latest = index;
         ledger.sent(index, Buffer.from(payloadOf(index)));
         // Another key puts eleven of twelve repeats into another partition.
         return [
@@ -90,7 +101,7 @@ export async function tortureOpenSearch(
         pool
           .query<{ passed: string | null }>("select sum(next_offset) as passed from consumer.checkpoint")
           .then(
-            ({ rows }) => Number(rows[0]!.passed) / (events + repeats),
+            ({ rows }) => (Number(rows[0]!.passed) - summing.sent.records) / (events + repeats),
             // The connection may be from before a kill.
             () => 0,
           ),
@@ -99,7 +110,12 @@ export async function tortureOpenSearch(
   // The run would have failed if an event had not been acknowledged.
   for (let index = 0; index < events; index++) ledger.acknowledged(index);
   say("the deliveries have ended");
+  const sums = { ...(await summing.stop()), events: summing.sent.events };
   await untilStored(platform);
+  await poll(
+    "the row groups to be built",
+    async () => (await areGroupsBuilt(pool).catch(() => false)) || undefined,
+  );
 
   await using cluster = await createTestCluster({ urls: platform.nodeUrls });
   const stored = await retry(async () => {
@@ -107,21 +123,36 @@ export async function tortureOpenSearch(
     await untilReplicated(cluster);
     let notices = 0;
     const primaries = await ledger.compare(documentsOf(cluster, "_primary", () => (notices += 1)));
-    if (audit.stored < primaries.rows + notices) throw new Error("A notice is not in the audit yet.");
+    if (audit.stored < primaries.rows + sums.events + notices)
+      throw new Error("A notice is not in the audit yet.");
     const replicas = await ledger.compare(documentsOf(cluster, "_replica"));
     return { primaries, replicas, notices, audit, shares: await readShares(cluster) };
   }, say);
+  const compared = await retry(async () => {
+    const records = await untilStored(platform);
+    const result = await auditGroups(createClients(platform.baseUrl, platform.token));
+    if ((await untilStored(platform)) > records) throw new Error("A notice was stored during the audit.");
+    return result;
+  }, say);
+  // Nobody can read the documents after this.
+  await cluster.request({ method: "POST", path: "/weir-events-*/_close" });
+  const groups = { ...compared, isSumRight: await summing.isRight() };
   const { stored: counted, deadLetters, skipped, unaccounted, contradicted } = stored.audit;
   const isWell =
     delivered.isWell &&
     [stored.primaries, stored.replicas].every(
       ({ rows, lost, altered }) => rows === events && lost.length + altered.length === 0,
     ) &&
-    counted === events + stored.notices &&
+    counted === events + sums.events + stored.notices &&
+    sums.right > 0 &&
+    sums.erasures > 0 &&
+    sums.wrong.length + sums.unerased.length + groups.differences.length === 0 &&
+    groups.otherEvents === 0 &&
+    groups.isSumRight &&
     // A repeat's other key makes it a conflict. The publisher's own retry of one is another.
     deadLetters >= repeats &&
     skipped + unaccounted + contradicted === 0;
-  return { ...delivered, isWell, repeats, ...stored };
+  return { ...delivered, isWell, repeats, ...stored, sums, groups };
 }
 
 /** The events to repeat after this one: itself, so that both workers race for it, or one from long before. */
@@ -172,7 +203,7 @@ interface Page extends Answered {
   readonly hits: { readonly hits: readonly { readonly _source: Record<"attributes" | "text", string> }[] };
 }
 
-/** Yields the documents, apart from Weir's own events. */
+/** Yields the documents, apart from Weir's own events and those of the sums. */
 async function* documentsOf(
   cluster: Cluster,
   preference: "_primary" | "_replica",
@@ -192,7 +223,7 @@ async function* documentsOf(
     for (const { _source: source } of hits.hits) {
       const attributes = JSON.parse(source.attributes) as EventName & { readonly principal: string };
       if (attributes.principal === WEIR_PRINCIPAL) onNotice?.();
-      else yield { ...attributes, data: Buffer.from(source.text) };
+      else if (!isOfSums(attributes)) yield { ...attributes, data: Buffer.from(source.text) };
     }
     page = await cluster.request({
       method: "POST",

@@ -245,7 +245,8 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     env,
     brokers: env.WEIR_KAFKA_BROKERS,
     token: await new SignJWT({
-      scope: "events.write events.read admin.read subscriptions.read subscriptions.write deliveries.pull",
+      scope:
+        "events.write events.read events.erase admin.read subscriptions.read subscriptions.write deliveries.pull",
     })
       .setProtectedHeader({ alg: "HS256" })
       .setSubject("faults")
