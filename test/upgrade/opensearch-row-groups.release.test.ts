@@ -1,6 +1,7 @@
 /** @module-tag kafka */
 import { expect, test } from "vitest";
 
+import { DAY_MS } from "#core/time-units.ts";
 import { USES_OPENSEARCH } from "#event-store/installation.ts";
 import { migrate } from "#event-store/setup.ts";
 
@@ -18,7 +19,6 @@ import { createClients } from "../support/server/clients.ts";
 import { logOf, startWeir } from "../support/weir.ts";
 import { install } from "./installation.ts";
 
-const DAY_MS = 86_400_000;
 /** More than one step of the build takes. */
 const RECENT = 4_200;
 const OLD = 100;

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, inject, test } from "vitest";
 
+import { DAY_MS } from "#core/time-units.ts";
 import { USES_OPENSEARCH } from "#event-store/installation.ts";
 import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { becomeOriginal } from "#postgres/restores/copies.ts";
@@ -32,7 +33,6 @@ import { startWeir } from "../../support/weir.ts";
 // PostgreSQL is restored to before an erasure. Its row groups then have the erased values, and OpenSearch does not.
 // The tests run in order.
 
-const DAY_MS = 86_400_000;
 /** Each is in one event. Bob's has no payload, so its erasure changes no total that the groups are compared by. */
 const NAMES = /alice|bob|carol|dave/g;
 

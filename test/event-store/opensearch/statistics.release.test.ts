@@ -1,6 +1,7 @@
 /** @module-tag kafka */
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { DAY_MS } from "#core/time-units.ts";
 import { discardGroups } from "#event-store/index.ts";
 import { USES_OPENSEARCH } from "#event-store/installation.ts";
 import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
@@ -27,7 +28,6 @@ import { checkLosses, loseEvents, useOpenSearch } from "./fixture.ts";
 
 // Statistics through a real server and worker. row-groups.slow.test.ts tests the rules of the groups. The tests run in order.
 
-const DAY_MS = 86_400_000;
 const SLOW = 120_000;
 
 const suite = useOpenSearch();

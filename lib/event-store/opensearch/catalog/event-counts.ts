@@ -1,3 +1,4 @@
+import { DAY_MS } from "#core/time-units.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { type LogEnd } from "./committed-offsets.ts";
@@ -6,8 +7,6 @@ import { type EndRows, LOG_ENDS, toLogEnds } from "./passed.ts";
 
 // Weir never deletes a document from a listed index, and a document keeps its offset. So an index has lost events if it
 // has fewer documents below the committed offsets than the commits have added. Newer events cannot make up for them.
-
-const DAY_MS = 86_400_000;
 
 /** What PostgreSQL knows about the number of events in an index. */
 export interface CountedIndex extends IndexRow {
