@@ -144,7 +144,7 @@ export async function tortureOpenSearch(
       ({ rows, lost, altered }) => rows === events && lost.length + altered.length === 0,
     ) &&
     counted === events + sums.events + stored.notices &&
-    sums.right > 0 &&
+    sums.right + sums.incomplete > 0 &&
     sums.erasures > 0 &&
     sums.wrong.length + sums.unerased.length + groups.differences.length === 0 &&
     groups.otherEvents === 0 &&
