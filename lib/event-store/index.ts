@@ -17,7 +17,6 @@ export {
   listIndexLosses,
 } from "./opensearch/catalog/event-counts.ts";
 export { describeUnerasedCopy } from "./opensearch/catalog/move.ts";
-export { type GroupDifference } from "./opensearch/groups/compare.ts";
 export { discardGroups, type GroupProgress, readGroupProgress } from "./opensearch/groups/state.ts";
 export { type ClusterHealth } from "./opensearch/health.ts";
 export { describeIndexLosses } from "./opensearch/maintenance/losses.ts";
