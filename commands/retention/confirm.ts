@@ -223,7 +223,7 @@ async function describeShortEffect(
   if (amount === "0") return `${effect} Those keep the long retention.`;
   return (
     `${effect} Weir would delete ${amount} of them at that age too, even if \`weir where\` has called them kept, ` +
-    "because they are in the tables of a short retention. The others keep the long retention."
+    "because they were stored for a short retention. The others keep the long retention."
   );
 }
 

@@ -1,15 +1,15 @@
 import { HOUR_MS } from "#core/time-units.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { rejectCopy } from "#postgres/restores/copies.ts";
-import { readConfirmedRule } from "#postgres/retention/confirmed-rule.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
-import { readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
+import { readExpectedRule, readRuleInForce } from "#postgres/retention/confirmed-rule.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { createLogger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
 
 import { openCluster } from "./opensearch/cluster.ts";
+import { assertRoomFor } from "./opensearch/diagnose-limits.ts";
 import { assertCanBegin } from "./opensearch/setup.ts";
 import { readStoreChoice } from "./installation.ts";
 import { readLogChoice } from "./log-choice.ts";
@@ -47,11 +47,16 @@ async function move(context: MoveContext, begun: Move | undefined, flags: readon
   const { indexPrefix, shards, replicas } = context.cluster.config;
   const copyOnly = flags.includes("--copy-only");
   if (begun === undefined) await assertCanBegin(context.cluster);
+  const { short } = await readExpectedRule(context.db);
+  if (short !== undefined) await assertRoomFor(context.cluster, context.db, short);
   const size = await oldStore.measureEvents(context.db);
   const plan = [
     `1. Copy ${describeSize(size)}, to the indices ${indexPrefix}-events-* (shards: ${shards}, replicas: ${replicas}).`,
     ...(begun === undefined ? [] : [`   ${formatCount(begun.copied)} are copied already.`]),
     "   Weir keeps running, but retention is suspended until the switch.",
+    ...(short === undefined
+      ? []
+      : ["   The events of the short retention keep it, in an index for each item and day."]),
     "2. Verify the copy.",
     ...(copyOnly
       ? []
@@ -127,10 +132,6 @@ export async function runStoreCommand(
   }
   if (command === "cancel" && begun === undefined) return say("There is no move to cancel.");
 
-  if (command !== "cancel" && (await readConfirmedRule(db))?.rule.short !== undefined)
-    throw new OperatorError(
-      "OpenSearch has no short retention. To move anyway, first restart the workers without WEIR_RETENTION_SHORT and WEIR_RETENTION_SHORT_SOURCES.",
-    );
   if ((await readLogChoice(db.pool))?.kind === "postgres")
     throw new OperatorError(
       `OpenSearch needs Kafka, and this installation's event log is in PostgreSQL. Run \`${weirCommand("log move")}\` first.`,

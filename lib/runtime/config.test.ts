@@ -205,12 +205,16 @@ describe("loadConfig", () => {
       [{ WEIR_RETENTION_SHORT_SOURCES: "/a,/a" }, "which overlap"],
       [{ WEIR_RETENTION: "123d", WEIR_RETENTION_DROP: "true" }, "must be at least 4mo or 124d"],
       [{ WEIR_RETENTION_DROP: "false" }, "WEIR_RETENTION_DROP is false"],
-      [{ WEIR_OPENSEARCH_URL: "http://localhost:9200" }, "needs the events in PostgreSQL"],
     ])("stops the start with %o", (change, message) => {
       const problems = problemsOf(["maintenance", "opensearch"], { ...SHORT, ...change });
       expect(problems.map(({ name, problem }) => `${name} ${problem}`)).toEqual([
         expect.stringContaining(message),
       ]);
+    });
+
+    it("works with OpenSearch", () => {
+      const env = { ...SHORT, WEIR_OPENSEARCH_URL: "http://localhost:9200" };
+      expect(loadConfig(["maintenance", "opensearch"], env).maintenance.retention.short).toBeDefined();
     });
   });
 

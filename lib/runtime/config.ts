@@ -58,11 +58,6 @@ export function loadConfig<G extends keyof Config>(
     (group) => [group, readGroup(env, SETTINGS[group], report)] as const,
   );
   const config: Partial<Config> = Object.fromEntries(entries);
-  if (config.maintenance?.retention.short !== undefined && config.opensearch?.cluster !== undefined)
-    report(
-      "WEIR_RETENTION_SHORT",
-      "needs the events in PostgreSQL, but WEIR_OPENSEARCH_URL is set. Unset one of them.",
-    );
   if (problems.length > 0) throw new ConfigError(problems);
   return config as Pick<Config, G>;
 }

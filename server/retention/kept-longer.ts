@@ -8,7 +8,7 @@ import { type StatusFinding } from "../status/finding.ts";
 const REASONS: Readonly<Record<KeptLonger["reason"], string>> = {
   "no part": "occurred before the short retention began for that source, or while it was interrupted",
   "part dropped": "arrived after the month had expired, or after a wrong clock had expired it",
-  "part not listed": "went into the tables of a wider item, which is no longer listed",
+  "part not listed": "went into the tables or indices of a wider item, which is no longer listed",
 };
 
 /** The note in `weir status` and in the console that counts the events of the listed sources that have the long retention. */

@@ -76,7 +76,7 @@ function describeGaps(plan: RetentionPlan, parts: readonly ShortPart[], now: num
     if (before === Infinity && from > now) return [];
     if (before === Infinity)
       return [
-        `The short retention has not begun for ${pattern}. A worker tries once an hour, but a long transaction such as a backup prevents it.`,
+        `The short retention has not begun for ${pattern}. A worker tries once an hour, but a long transaction such as a backup prevents it. With OpenSearch, it waits for every server and worker to be upgraded, and for room in the cluster.`,
       ];
     if (from > now)
       return [

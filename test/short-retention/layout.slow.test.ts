@@ -25,7 +25,6 @@ import { listShortParts } from "#postgres/retention/short-parts.ts";
 
 import { noteKeptLonger } from "../../server/retention/kept-longer.ts";
 import { createMeasurePlan } from "../../workers/retention/plan.ts";
-import { runStoreCommand } from "../support/cli/store-command.ts";
 import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
 import { expire } from "../support/persist.ts";
 import { openDatabase } from "../support/postgres/fixture.ts";
@@ -69,18 +68,15 @@ test("without the setting, the tables stay as they are", async () => {
   expect(await countDividedTables(db)).toBe(0);
 });
 
-test("several workers divide the empty month once, which keeps the events from moving", async () => {
+test("several workers divide the empty month once, and undo that without the setting", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
-  const move = (): Promise<string> => runStoreCommand(database.url, { env: {} }, "move");
   await Promise.all([maintain(db, RULE, noonOf(10)), maintain(db, RULE, noonOf(10))]);
   expect(await partsOfMonth(db)).toEqual(["/api from 1: 8 9 10 11 12", "/devices/* from 1: 8 9 10 11 12"]);
-  await expect(move()).rejects.toThrow("OpenSearch has no short retention");
 
   await maintain(db, KEEP_FOREVER, noonOf(10));
   expect(await countDividedTables(db)).toBe(0);
   expect(await listShortParts(db)).toEqual([]);
-  await expect(move()).rejects.toThrow(/OpenSearch needs Kafka|Set WEIR_OPENSEARCH_URL/);
 });
 
 test("every future month is divided, and a connection counts the tables that have rows", async () => {
@@ -218,7 +214,7 @@ test("status counts the events that stay after an item was narrowed, and says wh
   const plan = await createMeasurePlan(db, {}, createEventStore(db))(new AbortController().signal);
   expect(noteKeptLonger(plan!)[0]!.message.split(/(?<=\.) /)).toEqual([
     "1 event of /devices/7 has the long retention, because it occurred before the short retention began for that source, or while it was interrupted.",
-    "2 events of /devices/7 have the long retention, because they went into the tables of a wider item, which is no longer listed.",
+    "2 events of /devices/7 have the long retention, because they went into the tables or indices of a wider item, which is no longer listed.",
     "Weir keeps events forever, unless the short retention applies.",
   ]);
 });

@@ -2,9 +2,9 @@ import { expect } from "vitest";
 
 import { expiryOf, mayHaveExpired } from "#core/retention/expiry.ts";
 import { type RetentionRule } from "#core/retention/rule.ts";
+import { type EventReader } from "#core/store/store.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
-import { createEventStore } from "#event-store/postgres/index.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { readRetentionLayout } from "#postgres/retention/short-parts.ts";
 
@@ -20,7 +20,12 @@ import { dueTime, matches, type Model, type ModelEvent } from "./model.ts";
 const NEVER = new AbortController().signal;
 
 /** What Weir says of the future: when each stored event expires, and how many of the listed sources' events never do. */
-export async function expectForecasts(db: Database, model: Model, rule: RetentionRule): Promise<void> {
+export async function expectForecasts(
+  db: Database,
+  store: EventReader,
+  model: Model,
+  rule: RetentionRule,
+): Promise<void> {
   const layout = await readRetentionLayout(db);
   const events = [...model.stored.values()];
   const misreported = events.filter(
@@ -36,18 +41,22 @@ export async function expectForecasts(db: Database, model: Model, rule: Retentio
   const isKeptLonger = (event: ModelEvent): boolean =>
     dueTime(rule, event) === Infinity &&
     (rule.short?.sources.some((each) => matches(each, event.source)) ?? false);
-  const { keptLonger = [] } = (await createMeasurePlan(db, {}, createEventStore(db))(NEVER)) ?? {};
+  const { keptLonger = [] } = (await createMeasurePlan(db, {}, store)(NEVER)) ?? {};
   expect(keptLonger.reduce((sum, { count }) => sum + count, 0)).toBe(events.filter(isKeptLonger).length);
   expect(await listOverlaps(db)).toEqual([]);
 }
 
 /** What resends, sums and tails learn of the past. */
-export async function expectRemovalsKnown(db: Database, topic: string, model: Model): Promise<void> {
+export async function expectRemovalsKnown(
+  db: Database,
+  store: EventReader,
+  topic: string,
+  model: Model,
+): Promise<void> {
   const layout = await readRetentionLayout(db);
   expect(
     model.removed.filter(({ source, time }) => !mayHaveExpired(layout, source, time, -Infinity)),
   ).toEqual([]);
-  const store = createEventStore(db);
   const floors = await store.logFloor(topic);
   for (const source of ["/api", "/devices/1", "/orders"]) {
     const query = { filter: filterOf(`source = "${source}"`), visibility: ALL_EVENTS, now: Date.now() };

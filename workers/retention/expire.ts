@@ -68,20 +68,17 @@ export async function expireEvents(expiry: Expiry, drop: boolean): Promise<void>
   await expireEach(expiry, await store.listExpired(cutoff), expire, () => purgeBeforeOldest(expiry));
 }
 
-/**
- * Like {@link expireEvents}, for the short parts that a rule covers. Does nothing if the store has no short retention.
- */
+/** Like {@link expireEvents}, for the short parts that a rule covers. */
 export async function expireShortEvents(expiry: Expiry, rule: ShortRetention, now: Date): Promise<void> {
   const {
     store: { short },
     cutoff,
     signal,
   } = expiry;
-  if (short === undefined) return;
   await expireEach(
     expiry,
     await short.listExpired(rule, now),
-    (period) => expirePeriod(expiry, period, ({ preserve }) => short.remove(period, preserve, signal)),
+    (period) => expirePeriod(expiry, period, (saving) => short.remove(period, saving, signal)),
     () => short.cleanUp(rule.sources, cutoff, signal),
   );
 }

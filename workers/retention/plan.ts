@@ -19,7 +19,7 @@ const PAUSE_FACTOR = 100;
 /** See {@link MeasurePlan}. */
 export function createMeasurePlan(
   db: Database,
-  store: Pick<StoreMaintenance<Tx>, "short" | "measurePeriods">,
+  store: Partial<Pick<StoreMaintenance<Tx>, "short" | "measurePeriods">>,
   events: Pick<EventSearch, "count">,
 ): MeasurePlan {
   let last:
@@ -45,10 +45,10 @@ export function createMeasurePlan(
       ({ pattern, from }) => expiryOf(layout, pattern, from).retention,
     );
     const plan = { ...rule, periods: [], shortPeriods, keptLonger: await recount(layout, signal) };
-    if (rule.age === undefined) return plan;
+    if (rule.age === undefined || store.measurePeriods === undefined) return plan;
     // The days of a source that has lost its short retention go with their month.
     const leftOver = long.map(({ from, bytes }) => ({ ...periodOfSize(from, "month"), bytes }));
-    const periods = [...((await store.measurePeriods?.()) ?? []), ...leftOver];
+    const periods = [...(await store.measurePeriods()), ...leftOver];
     return { ...plan, periods: periods.toSorted((a, b) => a.before - b.before) };
   };
 }

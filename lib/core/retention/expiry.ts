@@ -21,7 +21,8 @@ import { type RetentionRule, shortAge, shortDaysOf } from "./rule.ts";
 //   From then    Sums, tails and resends learn from the part what is gone (parts.ts).
 //   8 February   January's last day expires, and the part is dropped. Its record stays.
 //
-// The long retention takes the same steps with a whole table partition (store/expire-long.ts). Times are in milliseconds since 1970.
+// The long retention takes the same steps with a whole table partition (store/expire-long.ts). With OpenSearch, an index takes
+// the place of each table (lib/event-store/opensearch/short/). Times are in milliseconds since 1970.
 
 /** Everything that decides when an event expires. */
 export interface RetentionLayout {

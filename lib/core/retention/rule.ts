@@ -20,7 +20,7 @@ export interface ShortRetention {
 
 /** How many days after today have their tables, for each source pattern of the short retention. */
 export const SHORT_DAYS_AHEAD = 2;
-/** The limit on the day tables of all source patterns together. Each table slows storing and the planning of searches. */
+/** The limit on the day tables or short indices of all source patterns together. Each slows storing and searches. */
 export const MAX_DAY_TABLES = 40;
 
 /**

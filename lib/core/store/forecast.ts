@@ -12,6 +12,8 @@ export interface SizedPeriod extends TimeSpan {
 /** One day of the sources that match a pattern, with its disk space. */
 export interface SizedShortDay extends SizedPeriod {
   readonly pattern: string;
+  /** Its space is in OpenSearch, so its removal frees none in the database. */
+  readonly isInCluster?: boolean;
 }
 
 /** The confirmed rule, and the periods in PostgreSQL that it will remove, oldest first. */
@@ -64,7 +66,8 @@ export function forecastFullDay({
   retention,
 }: Outlook): number | undefined {
   const { age, periods = [] } = retention?.drop ? retention : {};
-  const { short, shortPeriods = [] } = retention ?? {};
+  const short = retention?.short;
+  const shortPeriods = retention?.shortPeriods?.filter(({ isInCluster }) => !isInCluster) ?? [];
   const expiryOf = (period: TimeSpan): number => (age === undefined ? Infinity : expiryTime(period, age));
   const shortExpiryOf = (period: TimeSpan): number =>
     short === undefined ? Infinity : expiryTime(period, shortAge(short.days));

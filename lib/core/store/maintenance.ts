@@ -37,8 +37,7 @@ export interface StoreMaintenance<Tx> {
   remove(period: TimeSpan, removal: Removal<Tx>, signal: AbortSignal): Promise<void>;
   /** Measures the periods that have events, oldest first, without their short parts. Absent if they take no space in the database. */
   readonly measurePeriods?: () => Promise<readonly SizedPeriod[]>;
-  /** Absent if the store has no short retention. */
-  readonly short?: ShortMaintenance<Tx>;
+  readonly short: ShortMaintenance<Tx>;
   /** Run by the maintain role, before its own tasks. */
   readonly tasks: readonly Task[];
   /** Run by the maintain role, beside the tasks. */
@@ -49,7 +48,7 @@ export interface StoreMaintenance<Tx> {
 
 /** The events that one removal takes. */
 export interface ExpiredPeriod extends TimeSpan {
-  /** Patterns for their sources. Default: all sources. Only a store with a short retention is given any. */
+  /** Patterns for their sources. Default: all sources. */
   readonly sources?: readonly string[];
 }
 
@@ -61,7 +60,7 @@ export interface ShortMaintenance<Tx> {
   /** Lists the periods that are due at a time, oldest first. */
   listExpired(rule: ShortRetention, now: Date): Promise<readonly ShortPeriod[]>;
   /** Like {@link StoreMaintenance.remove}. It always frees the space, and records what has expired from each part. */
-  remove(period: ShortPeriod, preserve: Removal<Tx>["preserve"], signal: AbortSignal): Promise<void>;
+  remove(period: ShortPeriod, removal: Omit<Removal<Tx>, "drop">, signal: AbortSignal): Promise<void>;
   /** Deletes the keys and finished deliveries of the removed events, and the covered parts that have expired whole. */
   cleanUp(sources: readonly string[], cutoff: Date, signal: AbortSignal): Promise<void>;
   /** Measures the days of the short parts that have events, oldest first, whether or not a rule still covers them. */

@@ -4,12 +4,18 @@ import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
 import { isLockTimeout, isTransientReadError } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import {
+  attachPartsToTables,
+  detachPartsFromTables,
+  listShortParts,
+} from "#postgres/retention/short-parts.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { OperatorError } from "#runtime/service.ts";
 
 import { MissingIndexError } from "../opensearch/errors.ts";
 import { finishRemovals, readAliases, recordExistingIndices } from "../opensearch/indices.ts";
 import { assertOwn, readClusterIndices } from "../opensearch/marks.ts";
+import { recordShortIndices, shutOutOlderProcesses } from "../opensearch/short/recovery.ts";
 import { beginRemoval, listIndices } from "../opensearch/catalog/indices.ts";
 import { switchToOpenSearch } from "../installation.ts";
 import {
@@ -44,10 +50,12 @@ export async function copyAndVerify(context: MoveContext, estimate: number): Pro
   await withRetries(context, async () => {
     assertOwn(await readClusterIndices(cluster, db.pool));
     if ((await readMove(db.pool)) !== undefined) return finishRemovals(cluster, db);
+    if ((await listShortParts(db)).some(({ isDropped }) => !isDropped)) await shutOutOlderProcesses(db);
     await transaction(
       db,
       async (tx) => {
         await oldStore.suspendRetention(tx);
+        await detachPartsFromTables(tx);
         await insertMove(tx, cluster.config.indexPrefix);
       },
       SHORT_WAITS,
@@ -121,6 +129,7 @@ function trySwitch(context: MoveContext): Promise<void> {
 /** Deletes the copy of a move that has not switched. */
 export async function cancelMove({ db, cluster }: MoveContext): Promise<void> {
   await recordExistingIndices(cluster, db);
+  await recordShortIndices(cluster, db);
   const aliases = await readAliases(cluster);
   // If the command is interrupted after this, the move starts from the beginning.
   await transaction(db, async (tx) => {
@@ -134,6 +143,7 @@ export async function cancelMove({ db, cluster }: MoveContext): Promise<void> {
     db,
     async (tx) => {
       await oldStore.resumeRetention(tx);
+      await attachPartsToTables(tx);
       await deleteMove(tx);
     },
     SHORT_WAITS,

@@ -1,13 +1,15 @@
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
 import { subtractAge } from "#core/store/age.ts";
 import { DAY_MICROS } from "#core/time-units.ts";
-import { ALL, between, compareLong, type Query } from "../opensearch/filter/query.ts";
+import { ALL, and, between, compareLong, not, or, type Query } from "../opensearch/filter/query.ts";
 import { ALL_DAYS, dayOf, indexOfDay } from "../opensearch/index-ranges.ts";
 import { MAX_TERM_BYTES } from "../opensearch/mapping.ts";
 import { refresh } from "../opensearch/refresh.ts";
 import { narrow, search } from "../opensearch/search/view.ts";
+import { withSources } from "../opensearch/short/recovery.ts";
 import { listIndices } from "../opensearch/catalog/indices.ts";
 import { readMove } from "../opensearch/catalog/move.ts";
+import { listShortParts } from "#postgres/retention/short-parts.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { OperatorError } from "#runtime/service.ts";
 
@@ -38,7 +40,7 @@ export async function verifyDays(context: MoveContext, onDay: (day: string) => v
 }
 
 /**
- * Like {@link verifyDays}, after the switch. It leaves out the events that were stored since, and the days that have expired.
+ * Like {@link verifyDays}, after the switch. It leaves out the events that were stored since, and those that have expired.
  *
  * @throws OperatorError if OpenSearch has fewer events.
  */
@@ -49,9 +51,7 @@ export async function verifyKept(context: MoveContext, onDay: (day: string) => v
   for await (const { name, times } of listDays(context)) {
     if (times.before <= cutoff) continue;
     onDay(name);
-    const { count, lastStoredAt } = await oldStore.countCopied(db, times.from, times.before, MAX_TERM_BYTES);
-    const filter = [between("time", times), compareLong("stored_at", "<=", lastStoredAt)];
-    const found = await countDocuments(context, times, { bool: { filter } });
+    const { found, count } = await countKept(context, times);
     // Only retention takes an index off the list.
     if (found >= count || indexOfDay(await listIndices(db.pool), dayOf(times.from)) === undefined) continue;
     throw new OperatorError(
@@ -59,6 +59,37 @@ export async function verifyKept(context: MoveContext, onDay: (day: string) => v
         "Restore its index from a snapshot, or save the rows of events.moved_event. To delete them anyway, add --accept-loss.",
     );
   }
+}
+
+/** Counts a day's moved events in both stores, without the sources that the short retention has removed from that day. */
+async function countKept(
+  context: MoveContext,
+  times: Day["times"],
+): Promise<{ readonly found: number; readonly count: number }> {
+  const { db } = context;
+  const day = Number(times.from / 1_000n);
+  const listExpired = async (): Promise<readonly string[]> =>
+    (await listShortParts(db))
+      .filter(
+        ({ from, before, removedBefore = from }) => from <= day && day < Math.min(before, removedBefore),
+      )
+      .map(({ pattern }) => pattern);
+  const expired = await listExpired();
+  const { count, lastStoredAt } = await oldStore.countCopied(
+    db,
+    times.from,
+    times.before,
+    MAX_TERM_BYTES,
+    expired,
+  );
+  const query = and(
+    between("time", times),
+    compareLong("stored_at", "<=", lastStoredAt),
+    not(or(...expired.map(withSources))),
+  );
+  const found = await countDocuments(context, times, query);
+  const hasMoreExpired = (await listExpired()).length > expired.length;
+  return hasMoreExpired ? countKept(context, times) : { found, count };
 }
 
 async function* listDays({ db, signal }: MoveContext): AsyncGenerator<Day> {

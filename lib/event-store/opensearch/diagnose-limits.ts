@@ -1,8 +1,11 @@
+import { SHORT_DAYS_AHEAD, type ShortRetention } from "#core/retention/rule.ts";
 import { DAY_MICROS, DAY_MS } from "#core/time-units.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Finding } from "#runtime/finding.ts";
+import { OperatorError } from "#runtime/service.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
+import { isShort, listIndices } from "./catalog/indices.ts";
 import { type Cluster } from "./cluster.ts";
 import { between } from "./filter/query.ts";
 import { dayOf, indexOfDay, spanOf } from "./index-ranges.ts";
@@ -20,8 +23,20 @@ const FEW_INDICES = 5;
 const MAX_SHARD_BYTES = 50e9;
 const AWARENESS = "cluster.routing.allocation.awareness";
 
+/** The cluster's shards, and the setting that limits them. */
+interface Room {
+  readonly used: number;
+  readonly limit: number;
+  readonly setting: string;
+}
+
 /** Checks that the cluster's settings allow Weir's next index, and its queries. */
 export async function checkClusterSettings(cluster: Cluster): Promise<readonly Finding[]> {
+  const { settings, room } = await readLimits(cluster);
+  return [checkRoom(cluster.config, room), checkCopies(cluster.config, settings), checkQueries(settings)];
+}
+
+async function readLimits(cluster: Cluster): Promise<{ readonly settings: Settings; readonly room: Room }> {
   const [{ defaults, persistent, transient }, health] = await Promise.all([
     cluster.request<Record<"defaults" | "persistent" | "transient", Settings>>({
       method: "GET",
@@ -31,25 +46,73 @@ export async function checkClusterSettings(cluster: Cluster): Promise<readonly F
     cluster.request<Health>({ method: "GET", path: "/_cluster/health" }),
   ]);
   const settings = { ...defaults, ...persistent, ...transient };
-  return [
-    checkRoom(cluster.config, settings, health),
-    checkCopies(cluster.config, settings),
-    checkQueries(settings),
-  ];
-}
-
-function checkRoom({ shards, replicas }: Shape, settings: Settings, health: Health): Finding {
-  const check = "OpenSearch shard limit";
   const [perNode, overall] = ["cluster.max_shards_per_node", "cluster.routing.allocation.total_shards_limit"];
   const total = Number(settings[overall] ?? -1);
   const byNodes = Number(settings[perNode] ?? Infinity) * health.number_of_data_nodes;
   const [setting, limit] = total >= 0 && total < byNodes ? [overall, total] : [perNode, byNodes];
   const used = health.active_shards + health.initializing_shards + health.unassigned_shards;
+  return { settings, room: { used, limit, setting } };
+}
+
+function describeRoom({ used, limit, setting }: Room): string {
+  return `The cluster has ${used} of the ${limit} shards that ${setting} allows.`;
+}
+
+function checkRoom({ shards, replicas }: Shape, room: Room): Finding {
+  const check = "OpenSearch shard limit";
+  const { used, limit, setting } = room;
   const needed = shards * (replicas + 1);
-  const message = `The cluster has ${used} of the ${limit} shards that ${setting} allows. A new index needs ${needed}.`;
+  const message = `${describeRoom(room)} A new index needs ${needed}.`;
   if (used + FEW_INDICES * needed <= limit) return { check, status: "ok", message };
   const remedy = `Weir stops storing events when the next index does not fit. Delete indices, add nodes, or raise ${setting}.`;
   return { check, status: used + needed > limit ? "problem" : "note", message, remedy };
+}
+
+/** Checks that the cluster has room for the indices that a short retention has yet to get. */
+export async function checkShortRoom(
+  cluster: Cluster,
+  db: Database,
+  { days, sources }: ShortRetention,
+): Promise<Finding> {
+  const check = "OpenSearch short retention";
+  const { room } = await readLimits(cluster);
+  const existing = (await listIndices(db.pool)).filter(
+    (index) => isShort(index) && sources.includes(index.pattern),
+  );
+  const indices = Math.max(0, sources.length * (days + 1 + SHORT_DAYS_AHEAD) - existing.length);
+  const needed = indices * cluster.config.shards * (cluster.config.replicas + 1);
+  const message = `${describeRoom(room)} The short retention needs ${needed} more.`;
+  if (room.used + needed <= room.limit) return { check, status: "ok", message };
+  const remedy =
+    "Until they fit, it does not begin for further sources or months, and Weir stops storing events when an index does not fit. " +
+    `Keep fewer days or list fewer items, delete indices, add nodes, or raise ${room.setting}.`;
+  return { check, status: "problem", message, remedy };
+}
+
+/** Reports the largest short index if its shards are too large. */
+export async function checkShortShardSize(
+  cluster: Cluster,
+  db: Database,
+  maxBytes: number = MAX_SHARD_BYTES,
+): Promise<readonly Finding[]> {
+  const short = (await readClusterIndices(cluster, db.pool)).filter(isShort);
+  if (short.length === 0) return [];
+  const { indices } = await cluster.request<{ indices: Partial<Record<string, Statistics>> }>({
+    method: "GET",
+    path: `/${cluster.config.indexPrefix}-events-*/_stats/store`,
+  });
+  const sized = short.map((each) => ({ ...each, bytes: bytesOf(indices[each.index]) }));
+  const { name, bytes, shards } = sized.toSorted((a, b) => b.bytes / b.shards - a.bytes / a.shards)[0]!;
+  if (bytes / shards <= maxBytes) return [];
+  const message = `Each shard of ${name} has about ${Math.ceil(bytes / shards / 1e9)} GB.`;
+  const remedy = `Shards beyond ${maxBytes / 1e9} GB are slow to recover. For the next indices, set WEIR_OPENSEARCH_SHARDS=${Math.ceil(bytes / maxBytes)}.`;
+  return [{ check: "OpenSearch short shard size", status: "note", message, remedy }];
+}
+
+/** @throws OperatorError if {@link checkShortRoom} finds a problem. */
+export async function assertRoomFor(cluster: Cluster, db: Database, rule: ShortRetention): Promise<void> {
+  const { status, message, remedy } = await checkShortRoom(cluster, db, rule);
+  if (status === "problem") throw new OperatorError(`${message} ${remedy}`);
 }
 
 function checkCopies({ replicas }: Shape, settings: Settings): Finding {

@@ -1,12 +1,18 @@
 import { isUndefinedObject } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { readExpectedRule } from "#postgres/retention/confirmed-rule.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { listIndexLosses } from "./catalog/event-counts.ts";
 import { type Cluster, openCluster } from "./cluster.ts";
-import { checkClusterSettings, checkShardSize } from "./diagnose-limits.ts";
+import {
+  checkClusterSettings,
+  checkShardSize,
+  checkShortRoom,
+  checkShortShardSize,
+} from "./diagnose-limits.ts";
 import { listRedIndices, readHealth } from "./health.ts";
 import { compareIndices } from "./indices.ts";
 import { describeIndexLosses } from "./maintenance/losses.ts";
@@ -46,6 +52,9 @@ export async function diagnoseOpenSearch(
     ...(db === undefined ? [] : await attempt("OpenSearch indices", checkIndices(cluster, db))),
     ...(db === undefined ? [] : await attempt("OpenSearch events", checkLosses(db))),
     ...(db === undefined ? [] : await attempt("OpenSearch shard size", checkShardSize(cluster, db))),
+    ...(db === undefined
+      ? []
+      : await attempt("OpenSearch short retention", checkShortRetention(cluster, db))),
   ];
 }
 
@@ -212,6 +221,18 @@ async function findUnusable(
     remedy:
       "Replace them while Kafka still has their events. See docs/operating/opensearch.md#an-index-does-not-keep-whole-events.",
   };
+}
+
+async function checkShortRetention(cluster: Cluster, db: Database): Promise<readonly Finding[]> {
+  try {
+    const { short } = await readExpectedRule(db);
+    if (short === undefined) return [];
+    return [await checkShortRoom(cluster, db, short), ...(await checkShortShardSize(cluster, db))];
+  } catch (error) {
+    // The PostgreSQL checks report a database that is not migrated.
+    if (isUndefinedObject(error)) return [];
+    throw error;
+  }
 }
 
 /** Reports what the maintain role found at its last check. */

@@ -1,13 +1,14 @@
+import { hash } from "node:crypto";
+
+import { matchesSource } from "#core/retention/sources.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { type FullKey } from "#core/store/writer.ts";
 import { DAY_MICROS, DAY_MS } from "#core/time-units.ts";
-import { type IndexRange } from "./catalog/indices.ts";
-
-/** The length of a day in microseconds. */
+import { type DayRange, type IndexRange, isShort, type ShortIndex } from "./catalog/indices.ts";
 
 /** The days that indices can hold: the years 0 to 9999. */
-export const ALL_DAYS: Omit<IndexRange, "name"> = { firstDay: -719_528, endDay: 2_932_897 };
+export const ALL_DAYS: DayRange = { firstDay: -719_528, endDay: 2_932_897 };
 
 /** How new indices divide time. */
 export interface Layout {
@@ -28,21 +29,47 @@ export function spanOf({ firstDay, endDay }: Pick<IndexRange, "firstDay" | "endD
   return { from: firstDay * DAY_MS, before: endDay * DAY_MS };
 }
 
-/** The index that holds a day, if there is one. */
+/** Whether a day is in a range. */
+export function hasDay({ firstDay, endDay }: DayRange, day: number): boolean {
+  return firstDay <= day && day < endDay;
+}
+
+/** Whether two ranges have a day in common. */
+export function shareDays(first: DayRange, second: DayRange): boolean {
+  return first.firstDay < second.endDay && second.firstDay < first.endDay;
+}
+
+/** Divides indices, which are oldest first, into the smallest groups that have no day in common. */
+export function groupByTime<T extends IndexRange>(indices: readonly T[]): T[][] {
+  const groups: T[][] = [];
+  let endDay = -Infinity;
+  for (const index of indices) {
+    if (index.firstDay >= endDay) groups.push([]);
+    groups.at(-1)!.push(index);
+    endDay = Math.max(endDay, index.endDay);
+  }
+  return groups;
+}
+
+/** The long index of a day, if there is one. */
 export function indexOfDay<T extends IndexRange>(indices: readonly T[], day: number): T | undefined {
-  return indices.find(({ firstDay, endDay }) => firstDay <= day && day < endDay);
+  return indices.find((index) => hasDay(index, day) && !isShort(index));
 }
 
 /** The part of an event's key that chooses its index. */
 export type RoutingKey = Pick<FullKey, "occurredAt" | "source">;
 
-/** The index that has or takes the document with a key, if there is one. */
+/** The only one of all listed indices that can have the document with a key. To write a new document, call `routeKeys` first. */
 export function indexOfKey<T extends IndexRange>(indices: readonly T[], key: RoutingKey): T | undefined {
-  return indexOfDay(indices, dayOf(key.occurredAt));
+  const day = dayOf(key.occurredAt);
+  const short = indices.find(
+    (index) => isShort(index) && hasDay(index, day) && matchesSource(index.pattern, key.source),
+  );
+  return short ?? indexOfDay(indices, day);
 }
 
 /**
- * Chooses the index for a day that has none. Outside the retention, an index is about half as long as it is far away,
+ * Chooses the long index for a day that has none. Outside the retention, an index is about half as long as it is far away,
  * so that events with stray times cannot exhaust the cluster's shards.
  */
 export function planIndex(
@@ -66,9 +93,21 @@ export function planIndex(
   };
 }
 
-/** The index with a name that {@link planIndex} chose; undefined for any other name. */
+/** Chooses the short index for a pattern and a day. A name cannot have every character, so it has a hash of the pattern. */
+export function planShortIndex(prefix: string, pattern: string, day: number): ShortIndex {
+  const name = `${prefix}-events-${formatDay(day)}-${formatDay(day)}-short-${hash("sha256", pattern).slice(0, 10)}`;
+  return { name, pattern, firstDay: day, endDay: day + 1 };
+}
+
+/** Whether a name is one that {@link planShortIndex} chose. */
+export function isShortName(name: string): boolean {
+  return /-short-\w{10}$/.test(name);
+}
+
+/** The days of an index with a name that {@link planIndex} or {@link planShortIndex} chose; undefined for any other name. */
 export function parseIndexName(prefix: string, name: string): IndexRange | undefined {
-  const [, owner, first, last] = /^(.+)-events-(\d{4}\.\d\d\.\d\d)-(\d{4}\.\d\d\.\d\d)$/.exec(name) ?? [];
+  const [, owner, first, last] =
+    /^(.+)-events-(\d{4}\.\d\d\.\d\d)-(\d{4}\.\d\d\.\d\d)(?:-short-\w{10})?$/.exec(name) ?? [];
   return owner === prefix ? { name, firstDay: parseDay(first!), endDay: parseDay(last!) + 1 } : undefined;
 }
 

@@ -5,13 +5,15 @@ import { type Database } from "#postgres/db/pool.ts";
 import {
   addIndex,
   forgetIndex,
+  type IndexRange,
   type IndexRow,
+  isShort,
   listIndices,
   listRemovals,
   readCatalog,
 } from "./catalog/indices.ts";
 import { type Cluster } from "./cluster.ts";
-import { dayOf, indexOfDay, type Layout, parseIndexName, planIndex } from "./index-ranges.ts";
+import { dayOf, indexOfDay, type Layout, parseIndexName, planIndex, shareDays } from "./index-ranges.ts";
 import { indexDefinition } from "./mapping.ts";
 import { assertOwn, type ClusterIndex, isOwn, markOf, readClusterIndices } from "./marks.ts";
 
@@ -24,7 +26,7 @@ const DAYS_AHEAD = 3;
 const today = (): number => dayOf(BigInt(Date.now()) * 1_000n);
 
 /**
- * Returns all indices, after creating those that these days lack.
+ * Returns all indices, after creating the long ones that these days lack.
  *
  * @throws OperatorError if it needs a new index, and another installation uses the prefix.
  */
@@ -41,13 +43,14 @@ export async function ensureIndices(
       const found = await readClusterIndices(cluster, db.pool);
       assertOwn(found.filter(({ owner }) => owner === "foreign"));
       // After PostgreSQL was restored from a backup, the cluster has indices that it does not list.
+      const listed = indices.filter((each) => !isShort(each));
       const unlisted = found.filter(
-        ({ firstDay, endDay }) => !indices.some((each) => each.firstDay < endDay && firstDay < each.endDay),
+        (index) => !isShort(index) && !listed.some((each) => shareDays(each, index)),
       );
       const existing = indexOfDay(unlisted, day);
       if (existing === undefined) {
-        const index = planIndex(layout, [...indices, ...unlisted], day, today());
-        if (await createAliasedIndex(cluster, db, index.name)) await addIndex(db.pool, index);
+        const index = planIndex(layout, [...listed, ...unlisted], day, today());
+        if (await createAliasedIndex(cluster, db, index)) await addIndex(db.pool, index);
       } else {
         assertOwn([existing]);
         await addIndex(db.pool, existing);
@@ -64,10 +67,10 @@ export async function createUpcomingIndices(cluster: Cluster, db: Database, layo
   await ensureIndices(cluster, db, layout, new Set(days));
 }
 
-/** Lists in PostgreSQL this installation's indices that are missing there. */
+/** Lists in PostgreSQL this installation's long indices that are missing there. */
 export async function recordExistingIndices(cluster: Cluster, db: Database): Promise<void> {
   for (const index of await readClusterIndices(cluster, db.pool))
-    if (index.owner === "own") await addIndex(db.pool, index);
+    if (index.owner === "own" && !isShort(index)) await addIndex(db.pool, index);
 }
 
 /** Returns the cluster's indices, and the listed ones that it lacks. */
@@ -125,10 +128,15 @@ export async function readAliases(cluster: Cluster): Promise<ReadonlyMap<string,
   );
 }
 
-/** Creates an empty index with this installation's mark, behind an alias. Returns false if the alias exists. */
-export async function createAliasedIndex(cluster: Cluster, db: Database, alias: string): Promise<boolean> {
+/** Creates an empty index with this installation's mark, behind its name as an alias. Returns false if the alias exists. */
+export async function createAliasedIndex(
+  cluster: Cluster,
+  db: Database,
+  index: Pick<IndexRange, "name" | "pattern">,
+): Promise<boolean> {
+  const alias = index.name;
   const { settings, mappings } = indexDefinition(cluster.config);
-  const mark = markOf((await readCatalog(db.pool)).installation);
+  const mark = markOf((await readCatalog(db.pool)).installation, index);
   try {
     await cluster.request({
       method: "PUT",

@@ -1,6 +1,7 @@
 import { type KeyRange, type ListedKey } from "#core/store/writer.ts";
 
 import { between, toLong } from "./filter/query.ts";
+import { groupByTime } from "./index-ranges.ts";
 import { MAX_HITS } from "./search/hits.ts";
 import { openView, type Reader, search } from "./search/view.ts";
 
@@ -28,11 +29,11 @@ export async function listKeys(
   const bounds = { from: after.occurredAt, ...(before !== undefined && { before }) };
   const view = await openView(reader, bounds);
   const keys: ListedKey[] = [];
-  for (const index of view.indices) {
+  for (const indices of groupByTime(view.indices)) {
     for (let isFull = true; isFull && keys.length < limit;) {
       const [size, last] = [Math.min(limit - keys.length, MAX_HITS), keys.at(-1) ?? after];
       const result = await search<Hit>(
-        { ...view, indices: [index] },
+        { ...view, indices },
         {
           query: between("time", { ...bounds, from: last.occurredAt }),
           size,

@@ -2,9 +2,9 @@ import { type Tx } from "#postgres/db/tx.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { OperatorError } from "#runtime/service.ts";
 
-import { type IndexRange, readCatalog } from "./catalog/indices.ts";
+import { type IndexRange, listIndices, readCatalog } from "./catalog/indices.ts";
 import { type Cluster } from "./cluster.ts";
-import { parseIndexName } from "./index-ranges.ts";
+import { isShortName, parseIndexName } from "./index-ranges.ts";
 
 // Two databases can be given the same prefix by mistake. Each index therefore carries the id of its installation, so that
 // one neither reads the other's events nor lets its retention delete them.
@@ -24,15 +24,17 @@ export interface ClusterIndex extends IndexRange {
 
 interface Description {
   readonly aliases?: object;
-  readonly mappings?: { readonly _meta?: { readonly weir_installation?: string } };
+  readonly mappings?: {
+    readonly _meta?: { readonly weir_installation?: string; readonly weir_sources?: string };
+  };
   readonly settings: { readonly index: { readonly number_of_shards: string } };
 }
 
 const MAX_NAMED = 3;
 
-/** The part of a mapping that marks an index. */
-export function markOf(installation: string): object {
-  return { _meta: { weir_installation: installation } };
+/** The part of a mapping that marks an index. That of a short index has its pattern too. */
+export function markOf(installation: string, { pattern }: Pick<IndexRange, "pattern">): object {
+  return { _meta: { weir_installation: installation, weir_sources: pattern ?? undefined } };
 }
 
 /** Lists the indices that the cluster has under the prefix, and says whose they are. */
@@ -60,7 +62,9 @@ export async function readClusterIndices(
       const mark = mappings?._meta?.weir_installation;
       const ifUnmarked = names.includes(alias) ? "unmarked" : "unknown";
       const owner = mark === undefined ? ifUnmarked : mark === installation ? "own" : "foreign";
-      return [{ ...range, index, shards: Number(settings.index.number_of_shards), owner }];
+      // A short index whose mark was overwritten must not pass for a long one. No source is empty.
+      const sources = isShortName(alias) && { pattern: mappings?._meta?.weir_sources ?? "" };
+      return [{ ...range, ...sources, index, shards: Number(settings.index.number_of_shards), owner }];
     }),
   );
 }
@@ -98,8 +102,12 @@ export async function markIndices(
   indices: readonly ClusterIndex[],
 ): Promise<void> {
   if (indices.length === 0) return;
-  const body = markOf((await readCatalog(db)).installation);
-  for (const { index } of indices) await cluster.request({ method: "PUT", path: `/${index}/_mapping`, body });
+  const { installation } = await readCatalog(db);
+  const listed = new Map((await listIndices(db)).map((index) => [index.name, index]));
+  for (const each of indices) {
+    const body = markOf(installation, listed.get(each.name) ?? each);
+    await cluster.request({ method: "PUT", path: `/${each.index}/_mapping`, body });
+  }
 }
 
 /** Names the first few indices, for a message. */

@@ -19,6 +19,7 @@ import {
   recordExistingIndices,
 } from "./indices.ts";
 import { assertOwn, isOwn, listNames, markIndices, readClusterIndices } from "./marks.ts";
+import { recordShortIndices } from "./short/recovery.ts";
 import { layoutOf } from "./writer.ts";
 
 /** Options for {@link setUpOpenSearch}. */
@@ -80,12 +81,13 @@ export async function setUpOpenSearch(
   });
   await recordExistingIndices(cluster, db);
   await audited(db, "--accept-loss", lost, async () => {
-    for (const { name } of lost) await createAliasedIndex(cluster, db, name);
+    for (const index of lost) await createAliasedIndex(cluster, db, index);
     log.error(
       `Lost indices were created again, empty. Run \`${weirCommand("audit")}\` to see what is missing`,
       { indices: listNames(lost) },
     );
   });
+  await recordShortIndices(cluster, db);
   // The first index claims the prefix, so that a second database is stopped before either has an event.
   if (found.length + lost.length === 0)
     await createUpcomingIndices(cluster, db, layoutOf(cluster, retention));

@@ -75,15 +75,18 @@ export async function findNeeded(
   };
 }
 
-// The queue lock is not needed: a retry that has locked the row wins, and one that comes later finds no delivery.
-const purge = (condition: string): string => `
-with ${BY_EVENT}, purged as (
-  delete from delivery.delivery where id = any(array(
-    select id from delivery.delivery
-    where id = any(array(select id from page where ${condition})) and not ${IS_OPEN} for update skip locked))
-  returning id
-), attempts as (delete from delivery.attempt where delivery = any(array(table purged)))
-table last`;
+/** SQL: the WITH queries that delete those of some deliveries that are delivered, coalesced or cancelled, with their attempts. */
+export function deleteFinishedSql(condition: string): string {
+  // The queue lock is not needed: a retry that has locked the row wins, and one that comes later finds no delivery.
+  return `purged as (
+    delete from delivery.delivery where id = any(array(
+      select id from delivery.delivery where ${condition} and not ${IS_OPEN} for update skip locked))
+    returning id
+  ), attempts as (delete from delivery.attempt where delivery = any(array(table purged)))`;
+}
+
+const purge = (condition: string): string =>
+  `with ${BY_EVENT}, ${deleteFinishedSql(`id = any(array(select id from page where ${condition}))`)} table last`;
 
 const PURGE_UNSUCCESSFUL = `
 delete from delivery.unsuccessful where ctid = any(array(

@@ -21,8 +21,9 @@ interface Row extends TimeSpan {
   readonly types: readonly string[] | null;
 }
 
-/** SQL: whether a part's table is gone. */
-const IS_DROPPED = "(to_regclass('events.event_short_' || short_part.id) is null)";
+/** SQL: whether a part takes no more events. In PostgreSQL's store, that is whether its table is gone. */
+const IS_DROPPED =
+  "coalesce(short_part.is_dropped, to_regclass('events.event_short_' || short_part.id) is null)";
 
 const LIST = `
 select pattern, ${IS_DROPPED} as "isDropped", ${millisSql("starts")} as from, ${millisSql("ends")} as before,
@@ -72,6 +73,29 @@ export async function endShortPart(tx: Tx, id: number, end: number): Promise<voi
   await tx.query({ text: "delete from consumer.short_part where id = $1 and ends <= starts", values: [id] });
 }
 
+/** Makes the parts independent of their tables, as a move to OpenSearch begins. */
+export async function detachPartsFromTables(tx: Tx): Promise<void> {
+  await tx.query({ text: `update consumer.short_part set is_dropped = ${IS_DROPPED}` });
+}
+
+/** Undoes {@link detachPartsFromTables}. */
+export async function attachPartsToTables(tx: Tx): Promise<void> {
+  await tx.query({ text: "update consumer.short_part set is_dropped = null" });
+}
+
+const DROP_UNMOVED = `
+with forgotten as (delete from consumer.short_part where is_dropped is null and removed_before is null)
+update consumer.short_part set is_dropped = true, ends = least(ends, expired_before)
+where is_dropped is null and removed_before is not null`;
+
+/**
+ * In OpenSearch's store, drops the parts that still depend on a table, such as after a move by Weir 0.14. Their events are in
+ * the long indices. Only the record of their removals stays.
+ */
+export async function dropUnmovedParts(db: Database): Promise<void> {
+  await db.pool.query(DROP_UNMOVED);
+}
+
 /** Returns the end of the latest time that has expired from the parts that start before a time, or -Infinity. */
 export async function readExpiredBefore(db: Pick<Tx, "query">, time: number): Promise<number> {
   const { rows } = await db.query<{ time: number | null }>({
@@ -83,9 +107,9 @@ export async function readExpiredBefore(db: Pick<Tx, "query">, time: number): Pr
 
 const RECORD = `
 update consumer.short_part set expired_before = greatest(expired_before, $2::timestamptz),
-  removed_before = greatest(removed_before, case when cardinality($3::text[]) > 0 then $2::timestamptz end),
+  removed_before = greatest(removed_before, case when $3::text[] is null or cardinality($3::text[]) > 0 then $2::timestamptz end),
   last_removed = greatest(last_removed, $4::timestamptz),
-  removed_types = case when removed_types is not null then (
+  removed_types = case when removed_types is not null and $3::text[] is not null then (
     select case when count(distinct type) <= ${MAX_REMOVED_TYPES} then coalesce(array_agg(distinct type), '{}') end
     from unnest(removed_types || $3::text[]) as type
   ) end
@@ -93,8 +117,8 @@ where id = $1`;
 
 /** The events that one transaction removes from a part. */
 export interface RemovedEvents {
-  /** It may stop at one more than {@link MAX_REMOVED_TYPES}. */
-  readonly types: readonly string[];
+  /** It may stop at one more than {@link MAX_REMOVED_TYPES}. Null if there are events of unknown types. */
+  readonly types: readonly string[] | null;
   /** The latest of their times. */
   readonly last: Date | null;
 }

@@ -27,14 +27,14 @@ export const MAINTENANCE = defineGroup({
       schema: shortDays,
       unit: "days",
       description:
-        "How long the events of WEIR_RETENTION_SHORT_SOURCES are kept, such as 7d. Weir then deletes them for good, a day at a time. WEIR_RETENTION must be unset or at least 4mo, and the events must be stored in PostgreSQL.",
+        "How long the events of WEIR_RETENTION_SHORT_SOURCES are kept, such as 7d. Weir then deletes them for good, a day at a time. WEIR_RETENTION must be unset or at least 4mo.",
     },
     retentionShortSources: {
       name: "WEIR_RETENTION_SHORT_SOURCES",
       schema: shortSources,
       unit: "list",
       description:
-        "The sources that get WEIR_RETENTION_SHORT: exact names, or prefixes that end in *, such as /api,/devices/*. Each needs a table for every day that is kept and three more, and there may be 40 such tables in all.",
+        "The sources that get WEIR_RETENTION_SHORT: exact names, or prefixes that end in *, such as /api,/devices/*. Each needs a table or an OpenSearch index for every day that is kept and three more, and there may be 40 of those in all.",
     },
     retentionGraceMs: {
       name: "WEIR_RETENTION_GRACE",

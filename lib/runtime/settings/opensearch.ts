@@ -88,7 +88,7 @@ export const OPENSEARCH = defineGroup({
       schema: integer(1, 366),
       unit: "days",
       description:
-        "How many days of events a new index holds. By default, a sixteenth of the retention, from 1 to 30 days.",
+        "How many days of events a new index holds. By default, a sixteenth of the retention, from 1 to 30 days. An index of the short retention always holds one day.",
     },
   },
   rules: [

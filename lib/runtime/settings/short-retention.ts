@@ -62,7 +62,7 @@ export function checkShortRetention(values: Values, report: Report): void {
   if (periodSize(retention) !== "month")
     report(
       "WEIR_RETENTION",
-      "must be at least 4mo or 124d, or unset, because WEIR_RETENTION_SHORT needs monthly table partitions.",
+      "must be at least 4mo or 124d, or unset, because WEIR_RETENTION_SHORT works month by month.",
     );
   if (retentionDrop === false)
     report(
@@ -73,6 +73,6 @@ export function checkShortRetention(values: Values, report: Report): void {
   if (sources.length * tablesEach > MAX_DAY_TABLES)
     report(
       "WEIR_RETENTION_SHORT",
-      `would need ${sources.length * tablesEach} day tables, ${tablesEach} for each item of WEIR_RETENTION_SHORT_SOURCES, and the limit is ${MAX_DAY_TABLES}. Keep fewer days, or cover several sources with one prefix, such as /devices/*.`,
+      `would need ${sources.length * tablesEach} day tables or indices, ${tablesEach} for each item of WEIR_RETENTION_SHORT_SOURCES, and the limit is ${MAX_DAY_TABLES}. Keep fewer days, or cover several sources with one prefix, such as /devices/*.`,
     );
 }

@@ -114,7 +114,7 @@ async function remedies(): Promise<readonly (string | undefined)[]> {
 }
 
 const createIndex = () =>
-  createAliasedIndex(cluster, db, `${cluster.config.indexPrefix}-events-2001.01.01-2001.01.01`);
+  createAliasedIndex(cluster, db, { name: `${cluster.config.indexPrefix}-events-2001.01.01-2001.01.01` });
 const searchPattern = () => fixture.clients.search.searchEvents({ filter: 'subject = "a*b"' });
 const AWARENESS = "cluster.routing.allocation.awareness";
 

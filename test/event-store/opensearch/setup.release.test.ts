@@ -137,7 +137,7 @@ test("a template cannot make replicas lag behind a refresh, or a write return be
   await cluster.request({ method: "PUT", path, body });
   await using _ = { [Symbol.asyncDispose]: () => cluster.request<void>({ method: "DELETE", path }) };
   const alias = `${indexPrefix}-events-2026.01.01-2026.01.01`;
-  await createAliasedIndex(cluster, suite.db, alias);
+  await createAliasedIndex(cluster, suite.db, { name: alias });
   const indices = await cluster.request<object>({ method: "GET", path: `/${alias}/_settings` });
   expect(Object.values(indices)).toMatchObject([
     { settings: { index: { replication: { type: "DOCUMENT" }, translog: { durability: "request" } } } },

@@ -4,7 +4,7 @@ import { type TailBatch, type TailEventsResponse } from "#gen/weir/v1/tail_pb.ts
 import { type Clients, createClients } from "./clients.ts";
 import { type Sketch, toMessage } from "./events.ts";
 import { createTenantClients, type TenantClients } from "../tenants.ts";
-import { startWeir, type Weir } from "../weir.ts";
+import { startWeir, type Weir, type WeirOptions } from "../weir.ts";
 
 /** A Weir with a worker, and clients of its operator and of the tenant acme. */
 export interface Installation extends AsyncDisposable {
@@ -20,8 +20,10 @@ export interface Installation extends AsyncDisposable {
 export async function startInstallation(
   publicTypes: readonly string[],
   env: Readonly<Record<string, string>> = {},
+  options: Pick<WeirOptions, "databaseUrl"> = {},
 ): Promise<Installation> {
   const weir = await startWeir({
+    ...options,
     workers: true,
     env: {
       WEIR_SEARCH_FACET_EXTENSIONS: "tenant",

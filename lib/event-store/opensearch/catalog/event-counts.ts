@@ -29,7 +29,7 @@ export interface EventCounts {
 // One statement, so that the counts and the offsets are from the same moment.
 const READ_COUNTS = `
 select array(
-  select json_build_object('id', id, 'name', name, 'firstDay', lower(days), 'endDay', upper(days),
+  select json_build_object('id', id, 'name', name, 'pattern', pattern, 'firstDay', lower(days), 'endDay', upper(days),
     'counted', counted, 'expected', counted + count_adjustment, 'missing', missing_events)
   from events.opensearch_index,
     lateral (select coalesce(sum(events), 0) as counted from events.opensearch_offsets where index_name = name) as commits

@@ -64,7 +64,7 @@ with wanted as (
   select partition, log, int8range(first, next) as span
   from unnest($2::int4[], $3::int8[], $4::int8[], $5::int8[]) as wanted (partition, log, first, next) where first < next
 )
-select id, name, lower(days) as "firstDay", upper(days) as "endDay" from events.opensearch_index
+select id, name, pattern, lower(days) as "firstDay", upper(days) as "endDay" from events.opensearch_index
 where removed_index is null and (
   exists (
     select from wanted where not exists (

@@ -1,11 +1,26 @@
 import { type Tx } from "#postgres/db/tx.ts";
 
-/** An OpenSearch index and the event times that it holds. */
-export interface IndexRange {
-  readonly name: string;
-  /** In days since 1970. The end is exclusive. */
+/** Consecutive days, counted from 1970. The end is exclusive. */
+export interface DayRange {
   readonly firstDay: number;
   readonly endDay: number;
+}
+
+/** An OpenSearch index and the event times that it holds. */
+export interface IndexRange extends DayRange {
+  readonly name: string;
+  /** Only a short index has one. A long index has the events of its days that are in no short index. */
+  readonly pattern?: string | null;
+}
+
+/** The index for one day of the sources that match a pattern of the short retention. */
+export interface ShortIndex extends IndexRange {
+  readonly pattern: string;
+}
+
+/** Whether it is a short index, and not a long one. */
+export function isShort<T extends IndexRange>(index: T): index is T & ShortIndex {
+  return typeof index.pattern === "string";
 }
 
 /** A listed index. */
@@ -15,7 +30,7 @@ export interface IndexRow extends IndexRange {
 }
 
 const LIST_INDICES = `
-select id, name, lower(days) as "firstDay", upper(days) as "endDay" from events.opensearch_index
+select id, name, pattern, lower(days) as "firstDay", upper(days) as "endDay" from events.opensearch_index
 where removed_index is null order by days`;
 
 /** Lists the indices, oldest first. */
@@ -43,11 +58,14 @@ export async function readCatalog(db: Pick<Tx, "query">): Promise<Catalog> {
   return (await db.query<Catalog>({ text: READ_CATALOG })).rows[0]!;
 }
 
-/** Records an index, unless one of its days has another. */
-export async function addIndex(db: Pick<Tx, "query">, { name, firstDay, endDay }: IndexRange): Promise<void> {
+/** Records an index, unless its name is taken, or it is a long index and one of its days has another. */
+export async function addIndex(
+  db: Pick<Tx, "query">,
+  { name, firstDay, endDay, pattern }: IndexRange,
+): Promise<void> {
   await db.query({
-    text: "insert into events.opensearch_index (name, days) values ($1, int4range($2, $3)) on conflict do nothing",
-    values: [name, firstDay, endDay],
+    text: "insert into events.opensearch_index (name, days, pattern) values ($1, int4range($2, $3), $4) on conflict do nothing",
+    values: [name, firstDay, endDay, pattern],
   });
 }
 
@@ -64,6 +82,19 @@ export async function beginRemoval(tx: Tx, { id, index, drop }: IndexRemoval): P
   await tx.query({
     text: "update events.opensearch_index set removed_index = $2, is_dropped = $3 where id = $1 and removed_index is null",
     values: [id, index, drop],
+  });
+}
+
+/** Begins to delete an index that is not listed. Does nothing if it has been listed meanwhile. */
+export async function addRemoval(
+  db: Pick<Tx, "query">,
+  unlisted: ShortIndex & Pick<IndexRemoval, "index">,
+): Promise<void> {
+  const { name, firstDay, endDay, pattern, index } = unlisted;
+  await db.query({
+    text: `insert into events.opensearch_index (name, days, pattern, removed_index, is_dropped)
+      values ($1, int4range($2, $3), $4, $5, true) on conflict do nothing`,
+    values: [name, firstDay, endDay, pattern, index],
   });
 }
 

@@ -100,7 +100,7 @@ export async function commitCopied(
 /** Undoes every {@link commitCopied}. */
 export async function forgetCopied(tx: Tx): Promise<void> {
   await tx.query({
-    text: "delete from events.committed_offsets; update events.opensearch_move set copied = 0",
+    text: "delete from events.committed_offsets; delete from events.opensearch_day; update events.opensearch_move set copied = 0",
   });
 }
 

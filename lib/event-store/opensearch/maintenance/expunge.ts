@@ -3,7 +3,7 @@ import { type Database } from "#postgres/db/pool.ts";
 
 import { listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
-import { dayOf, indexOfDay, spanOf } from "../index-ranges.ts";
+import { dayOf, hasDay, spanOf } from "../index-ranges.ts";
 import { readAliases } from "../indices.ts";
 import { readSizes } from "./usage.ts";
 
@@ -11,7 +11,7 @@ import { readSizes } from "./usage.ts";
 export async function expunge(cluster: Cluster, db: Database, signal: AbortSignal): Promise<void> {
   const spared = await findSpared(cluster, db);
   for (const { index, hasAlias, replaced } of await readSizes(cluster, signal)) {
-    if (!hasAlias || replaced === 0 || index === spared) continue;
+    if (!hasAlias || replaced === 0 || spared.has(index)) continue;
     // Until a flush, the transaction log has the old content, and merges keep it for recovering replicas.
     await cluster.request({ method: "POST", path: `/${index}/_flush` }, signal);
     const query = { only_expunge_deletes: true, wait_for_completion: false };
@@ -25,13 +25,17 @@ select from admin.erasure join admin.erased_item as item on item.erasure = erasu
 where erasure.erased_at > now() - interval '3 hours' and item.time >= $1 and item.time < $2 limit 1`;
 
 /**
- * Finds the index that is being written, unless an erasure has just changed it. Every retried batch replaces documents
+ * Finds the indices that are being written, unless an erasure has just changed their days. Every retried batch replaces documents
  * there, and merging those away would rewrite whole segments while storing needs the disks.
  */
-async function findSpared(cluster: Cluster, db: Database): Promise<string | undefined> {
-  const current = indexOfDay(await listIndices(db.pool), dayOf(await databaseTime(db.pool)));
-  if (current === undefined) return undefined;
-  const { from, before } = spanOf(current);
-  const { rows } = await db.pool.query(JUST_ERASED, [new Date(from), new Date(before)]);
-  return rows.length > 0 ? undefined : (await readAliases(cluster)).get(current.name);
+async function findSpared(cluster: Cluster, db: Database): Promise<ReadonlySet<string | undefined>> {
+  const today = dayOf(await databaseTime(db.pool));
+  const aliases = await readAliases(cluster);
+  const spared = new Set<string | undefined>();
+  for (const index of (await listIndices(db.pool)).filter((each) => hasDay(each, today))) {
+    const { from, before } = spanOf(index);
+    const { rows } = await db.pool.query(JUST_ERASED, [new Date(from), new Date(before)]);
+    if (rows.length === 0) spared.add(aliases.get(index.name));
+  }
+  return spared;
 }

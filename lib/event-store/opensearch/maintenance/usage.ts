@@ -4,7 +4,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
 import { ALL } from "../filter/query.ts";
-import { parseIndexName, spanOf } from "../index-ranges.ts";
+import { groupByTime, parseIndexName, spanOf } from "../index-ranges.ts";
 import { readAliases } from "../indices.ts";
 import { listHits, ORDERS } from "../search/hits.ts";
 import { openView, type Reader } from "../search/view.ts";
@@ -51,10 +51,8 @@ export async function readSizes(cluster: Cluster, signal?: AbortSignal): Promise
 export async function readUsage(reader: Reader, signal?: AbortSignal): Promise<StoreUsage> {
   const view = await openView(reader, {}, signal);
   let oldestTime: bigint | undefined;
-  for (const index of view.indices) {
-    const [oldest] = await listHits({ ...view, indices: [index] }, [
-      { query: ALL, size: 1, order: ORDERS.time },
-    ]);
+  for (const indices of groupByTime(view.indices)) {
+    const [oldest] = await listHits({ ...view, indices }, [{ query: ALL, size: 1, order: ORDERS.time }]);
     if ((oldestTime = oldest?.occurredAt) !== undefined) break;
   }
   const { kept = [], detached = [] } = Object.groupBy(

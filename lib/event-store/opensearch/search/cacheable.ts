@@ -1,6 +1,6 @@
 import { DAY_MICROS } from "#core/time-units.ts";
 
-import { type IndexRow } from "../catalog/indices.ts";
+import { type IndexRow, isShort } from "../catalog/indices.ts";
 import { and, not, or, type Query } from "../filter/query.ts";
 import { type Result, search, type View } from "./view.ts";
 
@@ -44,7 +44,7 @@ function withTimesAtEdges(query: Query, indices: readonly IndexRow[]): Query {
       !selects(BigInt(firstDay) * DAY_MICROS) || !selects(BigInt(endDay) * DAY_MICROS - 1n),
   );
   // Every shard looks up each name, so a long list would cost more than it saves.
-  if (edges.length === indices.length || edges.length > 2) return query;
+  if (edges.length === indices.length || edges.filter((index) => !isShort(index)).length > 2) return query;
   const isEdge = { terms: { _index: edges.map(({ name }) => name) } };
   return or(not(isEdge), and(isEdge, query));
 }

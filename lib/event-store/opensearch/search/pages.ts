@@ -8,7 +8,7 @@ import { type IndexRow } from "../catalog/indices.ts";
 import { payloadOf, toRecord, toStoredEvent } from "../document.ts";
 import { visibleTo } from "../filter/compile.ts";
 import { ALL, type Query } from "../filter/query.ts";
-import { spanOf } from "../index-ranges.ts";
+import { groupByTime, spanOf } from "../index-ranges.ts";
 import { type Hit, inBatches, listHits, loadSources, ORDERS } from "./hits.ts";
 import { scan, startTimeout } from "./scan.ts";
 import { listView, narrow, type Reader, refreshView, type View } from "./view.ts";
@@ -62,18 +62,19 @@ export async function* exportEvents(
   } while (after !== undefined);
 }
 
-/** With a budget, a step searches at most this many indices, because it cannot be cut short. */
+/** With a budget, a step searches at most this many long indices, with their short ones, because it cannot be cut short. */
 const INDICES_PER_STEP = 4;
 
 /** Divides indices into those to search together, in order. The first usually fill a page, and each step takes more. */
 function inSteps(indices: readonly IndexRow[], { order, now, budgetMs }: ScanQuery): readonly IndexRow[][] {
-  const left = order === "time" ? [...indices] : indices.toReversed();
+  const groups = groupByTime(indices);
+  const left = order === "time" ? groups : groups.toReversed();
   // An index that begins in the future is empty, or nearly so.
-  const ahead = order === "time" ? 0 : left.filter((index) => spanOf(index).from > now).length;
+  const ahead = order === "time" ? 0 : left.filter(([first]) => spanOf(first!).from > now).length;
   const most = budgetMs === undefined ? Infinity : INDICES_PER_STEP;
   const steps = [];
   for (let width = 1; left.length > 0; width *= 4)
-    steps.push(left.splice(0, Math.min(most, width === 1 ? width + ahead : width)));
+    steps.push(left.splice(0, Math.min(most, width === 1 ? width + ahead : width)).flat());
   return steps;
 }
 

@@ -4,11 +4,11 @@ import { DAY_MICROS } from "#core/time-units.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { type TimeRange } from "../../time-range.ts";
-import { type IndexRow, listIndices } from "../catalog/indices.ts";
+import { type IndexRange, type IndexRow, listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
 import { ClusterUnavailableError, type Failure, toError } from "../errors.ts";
 import { between, or, type Query } from "../filter/query.ts";
-import { dayOf, indexOfDay } from "../index-ranges.ts";
+import { dayOf, hasDay } from "../index-ranges.ts";
 import { refreshCommitted } from "../refresh.ts";
 
 /** What reads need. */
@@ -81,8 +81,8 @@ export async function refreshView(view: View): Promise<View> {
 /** Leaves out the indices that have none of these times. */
 export function narrow(view: View, times: Times): View {
   if ("length" in times) {
-    const needed = new Set(times.map((time) => indexOfDay(view.indices, dayOf(time))));
-    return { ...view, indices: view.indices.filter((index) => needed.has(index)) };
+    const days = [...new Set(times.map(dayOf))];
+    return { ...view, indices: view.indices.filter((index) => days.some((day) => hasDay(index, day))) };
   }
   const { from = -Infinity, before = Infinity } = times;
   const overlaps = ({ firstDay, endDay }: IndexRow): boolean =>
@@ -90,7 +90,11 @@ export function narrow(view: View, times: Times): View {
   return { ...view, indices: view.indices.filter(overlaps) };
 }
 
-const namesOf = ({ indices }: View): string[] => indices.map(({ name }) => name);
+/** What a search needs of a view. Its indices need not be listed. */
+type Target = Omit<View, "db" | "indices"> &
+  Partial<Pick<View, "db">> & { readonly indices: readonly IndexRange[] };
+
+const namesOf = ({ indices }: Target): string[] => indices.map(({ name }) => name);
 
 /** The complete result of a search. Without any index, it has no aggregations. */
 export interface Result<Hit, Aggregations> {
@@ -114,7 +118,7 @@ const GRACE_MS = 2_000;
  * @throws StoreUnavailableError unless every shard has responded in full, or StoreTimeoutError.
  */
 export async function searchEach<Hit = never, Aggregations = never>(
-  view: View,
+  view: Target,
   searches: readonly object[],
 ): Promise<readonly Result<Hit, Aggregations>[]> {
   // To OpenSearch, no index means every index.
@@ -155,7 +159,7 @@ function isTimeExceeded({ type, reason }: Failure): boolean {
 
 /** Runs one search, like {@link searchEach}. */
 export async function search<Hit = never, Aggregations = never>(
-  view: View,
+  view: Target,
   body: object,
 ): Promise<Result<Hit, Aggregations>> {
   return (await searchEach<Hit, Aggregations>(view, [body]))[0]!;

@@ -8,8 +8,8 @@ import { type Cluster } from "../cluster.ts";
 import { type Document, documentId, toDocument } from "../document.ts";
 import { ClusterUnavailableError } from "../errors.ts";
 import { getDocuments } from "../get.ts";
-import { dayOf, indexOfKey, type Layout } from "../index-ranges.ts";
-import { ensureIndices } from "../indices.ts";
+import { indexOfKey, type Layout } from "../index-ranges.ts";
+import { routeKeys } from "../short/routing.ts";
 
 /**
  * Writes the events of another store, then reads them back and compares them. It replaces what an interrupted call left,
@@ -21,8 +21,8 @@ export async function copyDocuments(
   layout: Layout,
   documents: readonly Document[],
 ): Promise<void> {
-  const days = documents.map(({ stored }) => dayOf(fullKeyOf(stored).occurredAt));
-  const indices = await ensureIndices(cluster, db, layout, new Set(days));
+  const keys = documents.map(({ stored }) => fullKeyOf(stored));
+  const indices = await routeKeys(cluster, db, layout, keys);
   const writes = documents.map((document) => ({
     index: indexOfKey(indices, fullKeyOf(document.stored))!.name,
     id: documentId(fullKeyOf(document.stored)),

@@ -14,7 +14,7 @@ import { type Document, documentId, logOf } from "../document.ts";
 import { type IndexedEvent } from "../groups/collect.ts";
 import { prepareGroups, type WrittenDocuments } from "../groups/write.ts";
 import { dayOf, indexOfKey, type Layout } from "../index-ranges.ts";
-import { ensureIndices } from "../indices.ts";
+import { routeKeys } from "../short/routing.ts";
 import { claimKeys } from "./idempotency-keys.ts";
 import { isSameRecord, markRestored, type Offer, type Original, writeOriginals } from "./originals.ts";
 import { outcomesOf } from "./outcomes.ts";
@@ -109,8 +109,7 @@ async function toWrites(
   const identified = events.map((event) => retries.get(event) ?? event);
   const firsts = await claimKeys(cluster, db, identified);
   const keys = identified.map((event) => firsts.get(event) ?? fullKeyOf(event));
-  const days = new Set(keys.map(({ occurredAt }) => dayOf(occurredAt)));
-  const indices = await ensureIndices(cluster, db, layout, days);
+  const indices = await routeKeys(cluster, db, layout, keys);
   // Storing times are compared with other times from PostgreSQL's clock, such as when a subscription was created.
   const storedAt = await databaseTime(db.pool);
   const offered = batches.map((batch) => {

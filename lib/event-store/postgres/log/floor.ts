@@ -43,25 +43,36 @@ where (floor.log_since, floor.next_offset) < (excluded.log_since, excluded.next_
  */
 export async function raiseFloor(tx: Tx, table: string): Promise<void> {
   await tx.query({ text: USE_INDEXES });
-  await raiseCommonFloor(tx, floorOf(table, "true"));
+  await tx.query({ text: raiseCommonFloorSql(floorOf(table, "true")) });
 }
 
-/** Raises the floor that applies to every tail. `floors` is SQL that selects {@link COLUMNS}. */
-async function raiseCommonFloor(tx: Tx, floors: string): Promise<void> {
-  await tx.query({
-    text: `insert into events.log_floor as floor (${COLUMNS}) ${floors} on conflict (topic, partition) ${ONLY_RAISE}`,
-  });
+/** SQL that raises the floor that applies to every tail. `floors` is SQL that selects {@link COLUMNS}. */
+export function raiseCommonFloorSql(floors: string): string {
+  return `insert into events.log_floor as floor (${COLUMNS}) ${floors} on conflict (topic, partition) ${ONLY_RAISE}`;
+}
+
+/** Like {@link raiseCommonFloorSql}, for the floor of a short part. */
+export function raiseShortFloorSql(partId: number, floors: string): string {
+  return `insert into consumer.short_floor as floor (part, ${COLUMNS})
+    select ${partId}, * from (${floors}) as removed on conflict (topic, part, partition) ${ONLY_RAISE}`;
 }
 
 /** SQL: whether the long retention has removed events, given that the floor has been raised. */
 const IS_LONG_REMOVAL = `(exists (select from consumer.expired_time where had_events)
   or not exists (select from consumer.short_part where removed_before is not null))`;
 
-// Weir 0.12 and earlier removed events without recording a time, so only the floor shows that they did.
-const RECORD_EARLIER_REMOVAL = `
-insert into consumer.expired_time (expired_before, had_events)
-select min(starts), true from ${PARTITIONS}
-having exists (select from events.log_floor) and ${IS_LONG_REMOVAL} and not exists (select from consumer.expired_time where had_events)`;
+/**
+ * Weir 0.12 and earlier removed events without recording a time, so only the floor shows that they did. This records that
+ * time, and must come before `recordShortExpiry`.
+ *
+ * @param oldestStart SQL that selects the start of the store's oldest period.
+ */
+export async function recordEarlierRemoval(tx: Tx, oldestStart: string): Promise<void> {
+  await tx.query({
+    text: `insert into consumer.expired_time (expired_before, had_events) select (${oldestStart}), true
+      where exists (select from events.log_floor) and ${IS_LONG_REMOVAL} and not exists (select from consumer.expired_time where had_events)`,
+  });
+}
 
 /** The events that are being removed from a short part. */
 export interface RemovedFromPart {
@@ -80,18 +91,13 @@ export async function raiseShortFloors(
   parts: readonly RemovedFromPart[],
   hasOlderProcesses: boolean,
 ): Promise<void> {
-  await tx.query({ text: RECORD_EARLIER_REMOVAL });
+  await recordEarlierRemoval(tx, `select min(starts) from ${PARTITIONS}`);
   await tx.query({ text: USE_INDEXES });
   for (const { id, condition } of parts) {
-    await tx.query({
-      text: `insert into consumer.short_floor as floor (part, ${COLUMNS})
-        select ${id}, * from (${floorOf("event", condition)}) as removed on conflict (topic, part, partition) ${ONLY_RAISE}`,
-    });
+    await tx.query({ text: raiseShortFloorSql(id, floorOf("event", condition)) });
+    const forOlder = `select ${COLUMNS} from consumer.short_floor where part = ${id} and ${hasOlderProcesses}`;
     // Even without rows, this statement fails while the events are being moved to OpenSearch.
-    await raiseCommonFloor(
-      tx,
-      `select ${COLUMNS} from consumer.short_floor where part = ${id} and ${hasOlderProcesses}`,
-    );
+    await tx.query({ text: raiseCommonFloorSql(forOlder) });
   }
 }
 

@@ -4,6 +4,7 @@ import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
 import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
+import { sourceMatches } from "#postgres/retention/sources.ts";
 
 import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
 import { pendingSegments } from "../log/segments.ts";
@@ -107,10 +108,10 @@ export async function nextEventTime(db: Database, from: bigint): Promise<bigint 
 }
 
 // It counts whatever is not waiting to be copied, and so also a row that no segment covers.
-const countingCopied = (table: string): string => `
+const countingCopied = (table: string, without: readonly string[]): string => `
 with ${pendingSegments("moved_offset")}
 select count(*)::float8, ${microsSql("max(stored_at)")} as last from ${table} as event
-where occurred_at >= $1::timestamptz and occurred_at < $2::timestamptz
+where occurred_at >= $1::timestamptz and occurred_at < $2::timestamptz and not ${sourceMatches(without)}
   and greatest(octet_length(source), octet_length(id), octet_length(type)) <= $3 and not exists (
   select from segment where segment.topic = event.topic and segment.partition = event.partition
     and stored_at >= since and stored_at < until and "offset" >= from_offset and "offset" < bound)`;
@@ -119,15 +120,17 @@ where occurred_at >= $1::timestamptz and occurred_at < $2::timestamptz
  * Counts the events of a range of time that the other store should have. `lastStoredAt` is in microseconds since 1970.
  *
  * @param maxBytes the longest source, id or type that it accepts.
+ * @param without patterns for the sources to leave out.
  */
 export async function countCopied(
   db: Database,
   from: bigint,
   before: bigint,
   maxBytes: number,
+  without: readonly string[] = [],
 ): Promise<{ readonly count: number; readonly lastStoredAt: bigint }> {
   const values = [encodeTimestamptz(from), encodeTimestamptz(before), maxBytes];
-  const text = countingCopied(await eventTable(db));
+  const text = countingCopied(await eventTable(db), without);
   const { count, last } = (await db.pool.query<{ count: number; last: string | null }>(text, values))
     .rows[0]!;
   return { count, lastStoredAt: BigInt(last ?? 0) };

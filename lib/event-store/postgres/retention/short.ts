@@ -1,5 +1,5 @@
 import { type ShortRetention } from "#core/retention/rule.ts";
-import { type ShortMaintenance, type Task } from "#core/store/maintenance.ts";
+import { type ShortMaintenance, type ShortPeriod, type Task } from "#core/store/maintenance.ts";
 import { HOUR_MS } from "#core/time-units.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -35,8 +35,18 @@ export interface ShortRetentionOptions {
 
 /** The store's side of the short retention. */
 export interface StoreShortRetention extends ShortMaintenance<Tx> {
-  /** Keep the tables in line with the confirmed rule. They run without a rule too, because an earlier one may have left tables. */
+  /** Keep the parts in line with the confirmed rule. They run without a rule too, because an earlier one may have left parts. */
   readonly tasks: readonly Task[];
+}
+
+/** Logs and counts the removal of a period. */
+export function reportShortRemoval(
+  { log, telemetry }: Pick<ShortRetentionOptions, "log" | "telemetry">,
+  period: ShortPeriod,
+): void {
+  const before = new Date(period.before);
+  log.info("The short retention removed events", { sources: period.sources.join(","), before });
+  telemetry.count("weir.store.retention.partitions", { outcome: "dropped" });
 }
 
 /** See {@link StoreShortRetention}. */
@@ -104,12 +114,9 @@ export function createShortRetention({
     ],
     measureDays: () => measureShortDays(db),
     listExpired: async (rule, now) => ((await isMoving()) ? [] : listExpiredDays(db, rule, now.getTime())),
-    async remove(period, preserve, signal) {
+    async remove(period, { preserve }, signal) {
       const hadEvents = await removeShortPeriod(db, period, preserve, signal);
-      if (!hadEvents) return;
-      const before = new Date(period.before);
-      log.info("The short retention removed events", { sources: period.sources.join(","), before });
-      telemetry.count("weir.store.retention.partitions", { outcome: "dropped" });
+      if (hadEvents) reportShortRemoval({ log, telemetry }, period);
     },
     async cleanUp(sources, cutoff, signal) {
       if (await isMoving()) return;

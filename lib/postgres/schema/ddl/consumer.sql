@@ -447,15 +447,17 @@ CREATE TABLE consumer.short_part (
     removed_before timestamp with time zone,
     pattern text NOT NULL COLLATE pg_catalog."C",
     removed_types text[] DEFAULT '{}'::text[] COLLATE pg_catalog."C",
-    last_removed timestamp with time zone
+    last_removed timestamp with time zone,
+    is_dropped boolean
 );
-COMMENT ON TABLE consumer.short_part IS 'The parts of table partitions whose events have the short retention. Each has the events of some sources, in the table events.event_short_ID. A row outlives its table, to say what has expired.';
+COMMENT ON TABLE consumer.short_part IS 'The sources and times whose events have the short retention. They are in the table events.event_short_ID, or in short indices. A row outlives them, to say what has expired.';
 COMMENT ON COLUMN consumer.short_part.starts IS 'With ends: the range of occurred_at.';
 COMMENT ON COLUMN consumer.short_part.expired_before IS 'The end of the latest time that has expired, whether or not it had events.';
 COMMENT ON COLUMN consumer.short_part.removed_before IS 'The end of the latest expired time that had events.';
 COMMENT ON COLUMN consumer.short_part.pattern IS 'Its sources: one source, or a prefix and an asterisk.';
 COMMENT ON COLUMN consumer.short_part.removed_types IS 'The types of the removed events. Null if they are too many to list.';
 COMMENT ON COLUMN consumer.short_part.last_removed IS 'The latest occurred_at of a removed event. After a clock was ahead, removed_before goes back to just after it. Weir 0.14 does not set it.';
+COMMENT ON COLUMN consumer.short_part.is_dropped IS 'Whether it takes no more events. It is set for OpenSearch, also during a move. While it is null, a part is dropped if its table is gone.';
 
 ALTER TABLE consumer.short_part ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME consumer.short_part_id_seq

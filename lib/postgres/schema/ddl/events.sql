@@ -279,6 +279,14 @@ COMMENT ON COLUMN events.log_floor.next_offset IS 'The offset after the last rem
 COMMENT ON COLUMN events.log_floor.receive_time IS 'When the last removed event was accepted.';
 COMMENT ON COLUMN events.log_floor.log_since IS 'The checkpoint''s log_since when this row was written. The row is ignored if they differ.';
 
+CREATE TABLE events.opensearch_day (
+    day integer NOT NULL,
+    sources text[] COLLATE pg_catalog."C"
+);
+COMMENT ON TABLE events.opensearch_day IS 'The sources that may have documents in the long index of a day. A worker adds a source before it writes the first, and no short part may then begin for that source and day.';
+COMMENT ON COLUMN events.opensearch_day.day IS 'In days since 1970.';
+COMMENT ON COLUMN events.opensearch_day.sources IS 'Null if they are too many to list.';
+
 CREATE TABLE events.opensearch_grouping (
     is_only boolean DEFAULT true NOT NULL,
     version uuid DEFAULT gen_random_uuid() NOT NULL,
@@ -294,7 +302,8 @@ CREATE TABLE events.opensearch_index (
     removed_index text,
     is_dropped boolean DEFAULT false NOT NULL,
     count_adjustment bigint DEFAULT 0 NOT NULL,
-    missing_events bigint DEFAULT 0 NOT NULL
+    missing_events bigint DEFAULT 0 NOT NULL,
+    pattern text COLLATE pg_catalog."C"
 );
 COMMENT ON TABLE events.opensearch_index IS 'The OpenSearch indices that hold events.';
 COMMENT ON COLUMN events.opensearch_index.name IS 'The alias through which the index is read and written.';
@@ -302,6 +311,7 @@ COMMENT ON COLUMN events.opensearch_index.days IS 'The event times that it holds
 COMMENT ON COLUMN events.opensearch_index.removed_index IS 'Set once retention has removed its events: the index behind the alias, which is still to be dropped or detached.';
 COMMENT ON COLUMN events.opensearch_index.count_adjustment IS 'The index must have this many events more than opensearch_offsets counts. It rises for documents that no commit has counted, and falls when a loss is acknowledged.';
 COMMENT ON COLUMN events.opensearch_index.missing_events IS 'How many events the index lacked at the last check, unless that loss was acknowledged.';
+COMMENT ON COLUMN events.opensearch_index.pattern IS 'For a short index, the sources whose events it has for one day, as in consumer.short_part. Null for a long index, which has all other events of its days.';
 
 ALTER TABLE events.opensearch_index ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME events.opensearch_index_id_seq
@@ -519,11 +529,14 @@ ALTER TABLE ONLY events.event_default
 ALTER TABLE ONLY events.log_floor
     ADD CONSTRAINT log_floor_pkey PRIMARY KEY (topic, partition);
 
+ALTER TABLE ONLY events.opensearch_day
+    ADD CONSTRAINT opensearch_day_pkey PRIMARY KEY (day);
+
 ALTER TABLE ONLY events.opensearch_grouping
     ADD CONSTRAINT opensearch_grouping_pkey PRIMARY KEY (is_only);
 
 ALTER TABLE ONLY events.opensearch_index
-    ADD CONSTRAINT opensearch_index_days EXCLUDE USING gist (days WITH &&);
+    ADD CONSTRAINT opensearch_index_days EXCLUDE USING gist (days WITH &&) WHERE ((pattern IS NULL));
 
 ALTER TABLE ONLY events.opensearch_index
     ADD CONSTRAINT opensearch_index_pkey PRIMARY KEY (name);
@@ -605,8 +618,9 @@ COMMENT ON INDEX events.event_receive_idx IS 'Finds whether a table partition ha
 
 CREATE INDEX event_default_timezone_timezone1_idx ON events.event_default USING brin (((receive_time AT TIME ZONE 'UTC'::text)), ((stored_at AT TIME ZONE 'UTC'::text))) WITH (autosummarize='on');
 COMMENT ON INDEX events.log_floor_pkey IS 'Finds how far retention has removed the events of a partition.';
+COMMENT ON INDEX events.opensearch_day_pkey IS 'Finds the days of a batch, and those that a new short part would cover.';
 COMMENT ON INDEX events.opensearch_grouping_pkey IS 'Allows only one row.';
-COMMENT ON INDEX events.opensearch_index_days IS 'Rejects an OpenSearch index whose days overlap those of another.';
+COMMENT ON INDEX events.opensearch_index_days IS 'Allows only one long index for each day.';
 COMMENT ON INDEX events.opensearch_index_pkey IS 'Finds an OpenSearch index by name.';
 COMMENT ON INDEX events.opensearch_move_pkey IS 'Allows only one row.';
 COMMENT ON INDEX events.opensearch_offsets_pkey IS 'Finds the rows that a batch extends, and the rows of the indices that a search reads.';
