@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 
 import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
 
 import {
   addIndex,
@@ -13,7 +14,16 @@ import {
   readCatalog,
 } from "./catalog/indices.ts";
 import { type Cluster } from "./cluster.ts";
-import { dayOf, indexOfDay, type Layout, parseIndexName, planIndex, shareDays } from "./index-ranges.ts";
+import { markStale } from "./groups/stale-times.ts";
+import {
+  dayOf,
+  indexOfDay,
+  type Layout,
+  parseIndexName,
+  planIndex,
+  shareDays,
+  spanOf,
+} from "./index-ranges.ts";
 import { indexDefinition } from "./mapping.ts";
 import { assertOwn, type ClusterIndex, isOwn, markOf, readClusterIndices } from "./marks.ts";
 
@@ -53,7 +63,7 @@ export async function ensureIndices(
         if (await createAliasedIndex(cluster, db, index)) await addIndex(db.pool, index);
       } else {
         assertOwn([existing]);
-        await addIndex(db.pool, existing);
+        await addExistingIndex(db, existing);
       }
       indices = await listIndices(db.pool);
     }
@@ -70,7 +80,14 @@ export async function createUpcomingIndices(cluster: Cluster, db: Database, layo
 /** Lists in PostgreSQL this installation's long indices that are missing there. */
 export async function recordExistingIndices(cluster: Cluster, db: Database): Promise<void> {
   for (const index of await readClusterIndices(cluster, db.pool))
-    if (index.owner === "own" && !isShort(index)) await addIndex(db.pool, index);
+    if (index.owner === "own" && !isShort(index)) await addExistingIndex(db, index);
+}
+
+/** Lists an index that may have documents already, such as one from a snapshot. They have no row groups. */
+function addExistingIndex(db: Database, index: IndexRange): Promise<void> {
+  return transaction(db, async (tx) => {
+    if (await addIndex(tx, index)) await markStale(tx, [spanOf(index)]);
+  });
 }
 
 /** Returns the cluster's indices, and the listed ones that it lacks. */

@@ -12,6 +12,7 @@ import { acknowledgeIndexLosses, discardGroups, readGroupProgress } from "#event
 import { markStale } from "#event-store/opensearch/groups/stale-times.ts";
 import { updateGroups } from "#event-store/opensearch/groups/upkeep.ts";
 import { createOpenSearchMaintenance } from "#event-store/opensearch/index.ts";
+import { recordExistingIndices } from "#event-store/opensearch/indices.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { findOlderProcesses, MINIMUM } from "#postgres/db/version-gate.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
@@ -82,6 +83,20 @@ async function expectGrouped(weir: Installation, events: readonly StoredEvent[])
   expect(await weir.compare()).toEqual({ agreeingEvents: events.length, differences: [] });
 }
 
+/** Removes the indices that are over 60 days old. */
+async function removeOld(weir: Installation): Promise<void> {
+  const telemetry = createTelemetry(silentLogger);
+  const maintenance = createOpenSearchMaintenance({
+    cluster: weir.cluster,
+    db: weir.db,
+    telemetry,
+    log: silentLogger,
+  });
+  const saving = { drop: true, preserve: async () => {}, catchUp: async () => {} };
+  for (const period of await maintenance.listExpired(new Date(NOW - 60 * DAY_MS)))
+    await maintenance.remove(period, saving, never);
+}
+
 async function openGrouped(): Promise<Installation> {
   const weir = await Installation.open();
   await weir.settle();
@@ -114,16 +129,7 @@ test(
     const erased = events.filter((_, index) => index % 25 === 0);
     await weir.erase(erased);
     events = withErased(events, erased).slice(0, 900);
-    const telemetry = createTelemetry(silentLogger);
-    const maintenance = createOpenSearchMaintenance({
-      cluster: weir.cluster,
-      db: weir.db,
-      telemetry,
-      log: silentLogger,
-    });
-    const saving = { drop: true, preserve: async () => {}, catchUp: async () => {} };
-    for (const period of await maintenance.listExpired(new Date(NOW - 60 * DAY_MS)))
-      await maintenance.remove(period, saving, never);
+    await removeOld(weir);
     await expectAnswers();
     await weir.settle();
     expect((await weir.groupSizes()).reduce((sum, size) => sum + size)).toBe(900);
@@ -343,6 +349,27 @@ test("events at the ends of time and without payloads are stored, erased and reb
   await transaction(weir.db, discardGroups);
   await weir.settle();
   await expectGrouped(weir, events);
+});
+
+test("the documents of an index that a snapshot has brought back count as soon as it is listed", async () => {
+  const weir = await openGrouped();
+  const events = records(0, 3);
+  await weir.commit(events);
+  await weir.db.pool.query("delete from events.opensearch_index");
+  await recordExistingIndices(weir.cluster, weir.db);
+  await expectAnswer(weir, events);
+});
+
+test("the expiry of an index that has lost all its events is recorded like any other", async () => {
+  const weir = await openGrouped();
+  const [event] = records(0, 1, () => ({ time: at(-100 * DAY_MS) }));
+  await weir.commit([event!]);
+  await loseEvents(weir.cluster, event!.event.id);
+  await checkLosses(weir.cluster, weir.db);
+  await removeOld(weir);
+  expect((await weir.db.pool.query("select had_events from consumer.expired_time")).rows).toEqual([
+    { had_events: true },
+  ]);
 });
 
 test("an erasure leaves no value in any group, joined or not, and reads no other document", async () => {

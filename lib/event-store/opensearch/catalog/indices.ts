@@ -58,15 +58,16 @@ export async function readCatalog(db: Pick<Tx, "query">): Promise<Catalog> {
   return (await db.query<Catalog>({ text: READ_CATALOG })).rows[0]!;
 }
 
-/** Records an index, unless its name is taken, or it is a long index and one of its days has another. */
+/** Records an index, unless its name is taken, or it is a long index and one of its days has another. Returns whether it did. */
 export async function addIndex(
   db: Pick<Tx, "query">,
   { name, firstDay, endDay, pattern }: IndexRange,
-): Promise<void> {
-  await db.query({
+): Promise<boolean> {
+  const { rowCount } = await db.query({
     text: "insert into events.opensearch_index (name, days, pattern) values ($1, int4range($2, $3), $4) on conflict do nothing",
     values: [name, firstDay, endDay, pattern],
   });
+  return rowCount === 1;
 }
 
 /** An index that is no longer listed, but may still be in the cluster. */

@@ -6,14 +6,20 @@ import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { deleteTimelessKeysIn } from "#postgres/persist/timeless-keys.ts";
-import { recordExpiredReceiveTime, type RetentionKind } from "#postgres/retention/expired-times.ts";
+import {
+  recordExpiredReceiveTime,
+  recordExpiredTime,
+  type RetentionKind,
+} from "#postgres/retention/expired-times.ts";
 import { MAX_REMOVED_TYPES, type RemovedEvents as RemovedFromPart } from "#postgres/retention/short-parts.ts";
 import { pauseStoring } from "#postgres/retention/storing.ts";
 
+import { overlaps } from "../../time-range.ts";
 import { areCommitted } from "../catalog/committed-offsets.ts";
+import { readEventCounts } from "../catalog/event-counts.ts";
 import { readVersions } from "../catalog/index-offsets.ts";
 import { beginRemoval, type IndexRow, isShort } from "../catalog/indices.ts";
-import { type LastRemoved, raiseLogFloor } from "../catalog/log-floor.ts";
+import { type LastRemoved, raiseLogFloor, readLastCommitted } from "../catalog/log-floor.ts";
 import { forgetReservations } from "../catalog/routes.ts";
 import { type Cluster } from "../cluster.ts";
 import { logOf } from "../document.ts";
@@ -102,12 +108,25 @@ export function removePeriod(
   return removeIndices(cluster, db, period, signal, {
     ...removal,
     deleteKeys: () => deleteTimelessKeysIn(db, period, signal),
-    async record(tx, { logs }) {
+    async record(tx, found) {
+      const lost = await findLost(tx, period);
+      // The report of a loss ends with its index. Sums and tails must still learn that those events are gone.
+      if (lost.length > 0) await recordExpiredTime(tx, period.before, true);
+      const logs = [...found.logs, ...lost];
       await raiseLogFloor(tx, logs);
       await recordLastReceived(tx, "long", logs);
       await forgetReservations(tx, { firstDay: period.from / DAY_MS, endDay: period.before / DAY_MS });
     },
   });
+}
+
+/** Returns upper bounds for the events of those of a period's indices that are known to have lost some. */
+async function findLost(tx: Tx, period: TimeSpan): Promise<readonly LastRemoved[]> {
+  const lost: LastRemoved[] = [];
+  for (const index of (await readEventCounts(tx)).indices)
+    if (index.missing > 0 && overlaps(spanOf(index), period))
+      lost.push(...(await readLastCommitted(tx, index.name)));
+  return lost;
 }
 
 /** Records when the last of the removed events was received, if there are any. */
