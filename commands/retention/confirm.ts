@@ -198,8 +198,7 @@ async function showPeriodEffects(
 
 async function describeLongEffect(events: Events, shortening: Shortening): Promise<string> {
   const { age, drop } = shortening;
-  const cutoff = periodOfSize(subtractAge(new Date(), age).getTime(), "day").from;
-  const thatOld = await describeAmount(events, shortening, timeIs("<", BigInt(cutoff) * 1_000n));
+  const thatOld = await describeAmount(events, shortening, filterOfDue(shortening));
   return (
     `Weir would ${drop ? "delete every event for good" : "detach every event"} after ${describeAge(age)}. ` +
     `Stored events that are that old already: ${thatOld}. ` +
@@ -219,12 +218,23 @@ async function describeShortEffect(
   // A part goes on taking its sources' events after they have left the setting, until its table partition ends.
   const parts = (await listShortParts(db)).filter((part) => covers(pattern, part.pattern) && !part.isDropped);
   const inParts = joinFilters("or", parts.map(filterOfPart));
-  const amount = inParts === undefined ? "0" : await describeAmount(events, shortening, inParts);
-  if (amount === "0") return `${effect} Those keep the long retention.`;
+  const nothingStoredGoes = `${effect} Those keep the long retention.`;
+  if (inParts === undefined) return nothingStoredGoes;
+  const amount = await describeAmount(events, shortening, inParts);
+  if (amount === "0") return nothingStoredGoes;
+  const isDue: Filter = { kind: "and", of: [inParts, filterOfDue(shortening)] };
+  const due = await describeAmount(events, shortening, isDue);
   return (
     `${effect} Weir would delete ${amount} of them at that age too, even if \`weir where\` has called them kept, ` +
-    "because they were stored for a short retention. The others keep the long retention."
+    "because they were stored for a short retention. The others keep the long retention." +
+    (due === "0" ? "" : ` Events that are that old already, and would be deleted at once: ${due}.`)
   );
+}
+
+/** Selects the events whose whole day is older than the new period. */
+function filterOfDue({ age }: Shortening): Filter {
+  const cutoff = periodOfSize(subtractAge(new Date(), age).getTime(), "day").from;
+  return timeIs("<", BigInt(cutoff) * 1_000n);
 }
 
 function filterOfPart({ pattern, from, before }: ShortPart): Filter {

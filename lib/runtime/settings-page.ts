@@ -138,8 +138,8 @@ function defaultCell(setting: Setting): string {
 
 const MAIN_HEAD = `# Settings (environment variables)
 
-Every setting is an environment variable. The first two below are all that Weir needs, and most installations set only the twelve in
-the first table. The other tables list by group the settings that you may have a reason to change. Timeouts, queues, pools and other
+Every setting is an environment variable. Weir needs only the first one below to start, and the second one for webhooks.
+Most installations set only the twelve in the first table. The other tables list by group the settings that you may have a reason to change. Timeouts, queues, pools and other
 limits whose defaults suit most installations are [advanced settings](advanced-settings.md). \`weir config\` shows the current values of all settings.
 This page is generated from \`lib/runtime/settings\` by \`npm run config -- --markdown\`.
 

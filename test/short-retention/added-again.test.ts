@@ -50,7 +50,9 @@ test("before a source gets the short retention again, the operator is told how m
     "The long retention applies, unless you give /api a short retention again: Weir keeps events forever.",
   );
 
-  expect(await confirm(db, rule)).toMatch(/Stored events of \/api: 3 .* would delete 2 \(.*\) of them/);
+  const plan = await confirm(db, rule);
+  expect(plan).toMatch(/Stored events of \/api: 3 .* would delete 2 \(.*\) of them/);
+  expect(plan).toContain("that old already, and would be deleted at once: 2 ");
   await maintain(db, rule, noonOf(10));
   expect([...(await storedEvents(db)).keys()]).toEqual(["before", "order"]);
 });

@@ -43,7 +43,7 @@ export const MAINTENANCE = defineGroup({
       default: "1h",
       unit: "duration",
       description:
-        "How long after Weir has received an event it waits before WEIR_RETENTION may remove the event, so that tails can read an event that arrives late.",
+        "How long after Weir has received an event it waits before WEIR_RETENTION or WEIR_RETENTION_SHORT may remove the event, so that tails can read an event that arrives late.",
     },
     accountingRetention: {
       name: "WEIR_RETENTION_ACCOUNTING",
