@@ -30,6 +30,11 @@ const STATISTICS: Readonly<Record<string, Request>> = {
   "a distinct count": { distinct: "data.card.last4", groupBy: SUM.groupBy },
   "a sum through an array": { sum: "data.items[*].qty", groupBy: SUM.groupBy },
 };
+const WHILE_ARRIVING: Readonly<Record<string, Request>> = {
+  ...STATISTICS,
+  // This takes only as long as every call waits for the events before it to be stored.
+  "a sum of no events": { ...SUM, filter: "time >= now AND time < now" },
+};
 /** About one event in 3,000 has it. */
 const RARE_WORD = VOCABULARY[3_000]!;
 /** About one event in 50 has it. */
@@ -190,7 +195,7 @@ async function compareWhileArriving(weirs: Both<Installation>, size: Size, round
     const events = Array.from({ length: TURN_SECONDS * RATE }, () => arriving.next().value);
     return timeWhile(clientsOf(weir, 1), sendAtRate(weir, events));
   });
-  for (const what of Object.keys(STATISTICS)) {
+  for (const what of Object.keys(WHILE_ARRIVING)) {
     const took = await forBoth(turns, async (all) => all.slice(-rounds).map((turn) => turn.get(what)!));
     print(`${what} while ${RATE} events a second arrive`, took);
   }
@@ -208,7 +213,7 @@ async function timeWhile({ search }: Clients, sending: Promise<void>): Promise<R
   const took = new Map<string, number[]>();
   async function ask(): Promise<void> {
     while (!sent.signal.aborted) {
-      for (const [what, request] of Object.entries(STATISTICS)) {
+      for (const [what, request] of Object.entries(WHILE_ARRIVING)) {
         await sleep(PAUSE_MS);
         const began = performance.now();
         await aggregate(search, request);
