@@ -67,7 +67,10 @@ test("offsets that cannot be read are skipped at first, and a problem after a mi
   expect(await readRows(weir)).toMatchObject({
     progress: expect.stringMatching(/^skipped: storing not checked/),
   });
-  expect((await readStatus(weir)).problems).toEqual({});
+  // This installation has no workers, which is the only problem so far.
+  expect((await readStatus(weir)).problems).toEqual({
+    [`consumers/${weir.group}`]: expect.stringContaining("no workers") as string,
+  });
 
   await expect
     .poll(async () => (await readStatus(weir)).problems["storing"], soon)
