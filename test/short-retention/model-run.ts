@@ -186,7 +186,8 @@ async function expectRemovalsOnRecord(
         removedTypes.includes(type),
     );
   expect(model.removed.filter((event) => !isOnRecord(event))).toEqual([]);
-  let [expired, unaccounted] = [0n, 0n];
+  let expired = 0n;
+  let unaccounted = 0n;
   for (const [partition, { highWater: to, logSince }] of await readConsumedPartitions(db, weir)) {
     const range = { group: weir.group, topic: weir.topic, partition, from: 0n, to, logSince };
     const audit = await accountFor(db, store, range, AbortSignal.timeout(30_000));

@@ -167,7 +167,8 @@ async function compareFirstCalls(weirs: Both<Installation>): Promise<void> {
 /** Only PostgreSQL's row groups have words. OpenSearch reads the document of each match, so one call is enough to time. */
 async function compareScan(weirs: Both<Installation>): Promise<void> {
   const operators = await forBoth(weirs, async ({ clients }) => clients);
-  const [what, request] = ["a sum with a frequent word", { ...SUM, filter: FREQUENT_WORD }];
+  const what = "a sum with a frequent word";
+  const request = { ...SUM, filter: FREQUENT_WORD };
   const events = await checkAnswers(what, operators, request);
   const took = await forBoth(operators, async ({ search }) => [
     await timed(1, () => aggregate(search, request)),

@@ -123,7 +123,8 @@ async function measureRebuild(weir: Installation): Promise<void> {
   });
   await transaction(db, discardGroups);
   await poll(async () => (await readGroupProgress(db.pool)).hasStarted, POLL_MS);
-  const [before, began] = [weir.cpuSeconds(), performance.now()];
+  const before = weir.cpuSeconds();
+  const began = performance.now();
   await poll(async () => (await readGroupProgress(db.pool)).staleBefore === undefined, POLL_MS);
   const tookMs = performance.now() - began;
   const { events, groupedEvents } = await readGroupProgress(db.pool);

@@ -22,7 +22,8 @@ export interface Selection {
  * its recovery agree with the search. A recovery needs a start, so "all time" begins in 1970.
  */
 export function selectionOf(view: View, now: number): Selection {
-  const [own, ranged] = [parse(and(view.filter, receivedBy(view.asOf))), parse(rangedFilter(view))];
+  const own = parse(and(view.filter, receivedBy(view.asOf)));
+  const ranged = parse(rangedFilter(view));
   const { from = 0n, before } = ranged ? timeBounds(ranged, now) : {};
   return {
     filter: printFilter(own && withAbsoluteTimes(own, now)),

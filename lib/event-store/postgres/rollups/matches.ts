@@ -141,7 +141,8 @@ function wholeDays({
   from,
   before,
 }: TimeBounds): { readonly firstDay: bigint | undefined; readonly endDay: bigint | undefined } | undefined {
-  const [firstDay, endDay] = [from && ceil(from, DAY_MICROS), before && floorMicros(before, DAY_MICROS)];
+  const firstDay = from && ceil(from, DAY_MICROS);
+  const endDay = before && floorMicros(before, DAY_MICROS);
   const isNone = firstDay !== undefined && endDay !== undefined && firstDay >= endDay;
   return isNone ? undefined : { firstDay, endDay };
 }
