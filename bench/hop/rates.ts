@@ -1,12 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
+import { startClient } from "../support/child-task.ts";
 import { install, type Installation } from "../support/installation.ts";
 import { choose, positive } from "../support/options.ts";
 import { ratiosOf } from "../support/rounds.ts";
 import { percentile, spreadOf } from "../support/statistics.ts";
 import { VERSION_OPTIONS } from "../support/versions.ts";
 import { openBroker } from "../support/weir.ts";
+import type { Load } from "./services-task.ts";
 import { openVersions, type Services, startServices } from "./services.ts";
 import { takeTurn } from "./turns.ts";
 
@@ -15,21 +17,19 @@ import { takeTurn } from "./turns.ts";
 
 const PATHS = ["publish", "outbox", "webhook", "separate", "kafka"] as const;
 
-/** A `Load` without its length. With `callers`, the rate only sets the number of events. */
-const LOADS = {
-  "20": { perSecond: 20 },
-  "200": { perSecond: 200 },
-  "400": { perSecond: 400 },
-  "600": { perSecond: 600 },
-  "1500": { perSecond: 1_500 },
+/** With `callers`, the rate only sets the number of events. */
+type Pace = Omit<Load, "count" | "seed">;
+
+const NAMED_LOADS: Readonly<Record<string, Pace>> = {
   swing: { perSecond: 20, peakPerSecond: 1_500 },
+  one: { perSecond: 300, callers: 1 },
   few: { perSecond: 1_000, callers: 4 },
   many: { perSecond: 4_000, callers: 500 },
-} as const;
-type LoadName = keyof typeof LOADS;
+};
+const DEFAULT_LOADS = ["20", "60", "200", "300", "400", "600", "1500", ...Object.keys(NAMED_LOADS)];
 
-/** Weir adapts its waits to the last second's load, and it has just been idle during the other version's turn. */
-const LEAD_IN_SECONDS = 1;
+/** Weir takes over a second to adapt its waits to a load, and it has just been idle during the other version's turn. */
+const LEAD_IN_SECONDS = 2;
 const WARM_UP_RATE = 600;
 /** The cores that the rest of the machine used, including any Kafka. */
 const NOISE = "other cores";
@@ -46,13 +46,14 @@ export async function run(args: readonly string[]): Promise<void> {
     options: {
       ...VERSION_OPTIONS,
       only: { type: "string" },
-      loads: { type: "string" },
+      loads: { type: "string", default: DEFAULT_LOADS.join() },
+      "busy-core": { type: "boolean", default: false },
       rounds: { type: "string", default: "5" },
       seconds: { type: "string", default: "3" },
       "warm-up-seconds": { type: "string", default: "8" },
     },
   });
-  const loads = choose(values.loads, Object.keys(LOADS) as LoadName[], "loads");
+  const loads = new Map(values.loads.split(",").map((name) => [name, paceOf(name)]));
   const [rounds, seconds] = [positive(values, "rounds"), positive(values, "seconds")];
   const warmUp = {
     count: WARM_UP_RATE * positive(values, "warm-up-seconds"),
@@ -75,23 +76,33 @@ export async function run(args: readonly string[]): Promise<void> {
     }
     await Promise.all(contenders.map(({ services }) => services.send(warmUp)));
     printLine(path, [...versions.keys()], versions.size > 1 ? "  ratio (range)" : "");
-    for (const load of loads) {
+    if (values["busy-core"]) stack.use(await startClient("hop/busy-task.ts", {}));
+    for (const [name, pace] of loads) {
       const results = new Map(contenders.map((each) => [each, [] as Record<string, number>[]]));
       for (let round = 1; round <= rounds; round++)
         for (const each of round % 2 === 0 ? contenders.toReversed() : contenders)
-          results.get(each)!.push(await measure(each, load, seconds, round));
-      printResults(load, [...results.values()]);
+          results.get(each)!.push(await measure(each, pace, seconds, round));
+      printResults(name, [...results.values()]);
     }
   }
 }
 
+function paceOf(name: string): Pace {
+  const pace = /^[1-9]\d*$/.test(name) ? { perSecond: Number(name) } : NAMED_LOADS[name];
+  if (pace === undefined)
+    throw new Error(
+      `--loads takes a comma-separated list of rates and of: ${Object.keys(NAMED_LOADS).join(", ")}.`,
+    );
+  return pace;
+}
+
 async function measure(
   { weir, services }: Contender,
-  name: LoadName,
+  pace: Pace,
   seconds: number,
   seed: number,
 ): Promise<Record<string, number>> {
-  const load = { peakPerSecond: LOADS[name].perSecond, ...LOADS[name], seed };
+  const load = { peakPerSecond: pace.perSecond, ...pace, seed };
   const meanRate = (load.perSecond + load.peakPerSecond) / 2;
   const leadIn = "callers" in load ? 0 : LEAD_IN_SECONDS;
   const sending = services.send({ ...load, count: meanRate * (leadIn + seconds) });
@@ -107,12 +118,13 @@ async function measure(
       ? { "events/s": latencies.length / result.seconds }
       : { "p50, ms": percentile(latencies, 0.5), "p99, ms": percentile(latencies, 0.99) }),
     "CPU, ms an event": ((cpu.weir + cpu.postgres) * 1_000) / latencies.length,
+    "cores in all": (cpu.weir + cpu.postgres + cpu.client + cpu.other) / elapsed,
     [NOISE]: Math.max(0, cpu.other / elapsed),
   };
 }
 
 /** Prints each version's medians, and the median and range of the rounds' ratios. */
-function printResults(load: LoadName, versions: readonly (readonly Record<string, number>[])[]): void {
+function printResults(load: string, versions: readonly (readonly Record<string, number>[])[]): void {
   for (const what of Object.keys(versions[0]![0]!)) {
     const columns = versions.map((rounds) => rounds.map((figures) => figures[what]!));
     const ratio = what !== NOISE && columns[1] && ratiosOf(columns[0]!, columns[1]);
