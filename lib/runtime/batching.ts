@@ -3,6 +3,9 @@ import { performance } from "node:perf_hooks";
 // The rule for waiting so that events share a batch. Appends, fetches and notifications follow it. A wait saves CPU time and
 // costs latency, so it pays only in a process that is short of CPU time. Each of them runs one batch at a time, so batches
 // also form without a wait if it is the database that is slow.
+//
+// A publisher waits for its append, so appends wait only if events already queue for them. The larger batches then shorten
+// the queues of all later steps, which makes up for the wait.
 
 /** The usual time from the start of one batch to the start of the next, in a busy process. */
 export const BATCH_INTERVAL_MS = 8;
@@ -40,3 +43,33 @@ export function createBatchDelay(
 
 /** The rule for this process. */
 export const batchDelayMs: BatchDelay = createBatchDelay(() => performance.eventLoopUtilization());
+
+/** What a step did during some time in which it did not wait for batches. Times are in milliseconds. */
+export interface StepSample {
+  readonly lengthMs: number;
+  /** For how long the process's event loop worked. */
+  readonly activeMs: number;
+  readonly batches: number;
+  /** For how long a batch was running. */
+  readonly runningMs: number;
+  /** The number of batches during which further events arrived. */
+  readonly batchesWithArrivals: number;
+}
+
+/** Events queue if a batch is running for more than this share of the time. */
+const QUEUEING_SHARE = 0.75;
+/** With fewer arrivals during batches, the events come from a lone publisher that waits for each answer. */
+const MIN_SHARE_WITH_ARRIVALS = 0.25;
+/** An interval is long enough that the work which one batch has caused would take this share of it. */
+const TARGET_SHARE = 0.45;
+/** A longer interval adds more latency than it saves in queues. */
+const MAX_INTERVAL_MS = 20;
+
+/** The time from the start of one batch to the start of the next. It is 0 unless events queued in a busy process. */
+export function intervalAfter(sample: StepSample): number {
+  const { lengthMs, activeMs, batches, runningMs, batchesWithArrivals } = sample;
+  const isBusy = activeMs > BUSY_SHARE * lengthMs;
+  const isQueueing =
+    runningMs > QUEUEING_SHARE * lengthMs && batchesWithArrivals > MIN_SHARE_WITH_ARRIVALS * batches;
+  return isBusy && isQueueing ? Math.min(activeMs / batches / TARGET_SHARE, MAX_INTERVAL_MS) : 0;
+}

@@ -8,6 +8,7 @@ import { isUndefinedObject } from "#postgres/db/errors.ts";
 import { type Listener } from "#postgres/db/listener.ts";
 import { deleteExpiredEntries, RETENTION_BATCH } from "#postgres/outbox/retention.ts";
 import { peekOutbox, removeRelay, REPORT_INTERVAL_MS, reportRelay } from "#postgres/outbox/status.ts";
+import { createBatchPacer } from "#runtime/batch-pacer.ts";
 import { untilNextBeat } from "#runtime/heartbeat.ts";
 import {
   createPeriodicTask,
@@ -112,10 +113,13 @@ export function createRelay(options: RelayOptions): Relay {
     let firstBucket = Math.floor(Math.random() * BUCKETS);
     let failures = 0;
     const positions = createClaimPositions();
+    const pacer = createBatchPacer();
     const maxMs = Math.min(EVENT_BACK_OFF_MS, 5 * pollMs);
     const backOff = options.listener && { activity: options.listener, maxMs };
     await repeat({ name: `Relaying ${name}`, intervalMs: pollMs, signal, wakeup, backOff }, async () => {
       if (shouldPeek) return peek();
+      const delayMs = pacer.delayAt(performance.now());
+      if (delayMs > 0) await sleep(Math.ceil(delayMs));
       const wasNotified = isNotified;
       isNotified = false;
       firstBucket = (firstBucket + 1) % BUCKETS;
@@ -129,6 +133,9 @@ export function createRelay(options: RelayOptions): Relay {
         return { claimed: 0, published: 0, hasMore: false, outage: error };
       });
       if (signal.aborted) return false;
+      pacer.add(published);
+      // A full batch would not grow by waiting.
+      pacer.endAt(performance.now(), claimed < limit && (isNotified || hasMore));
       // An empty claim does not show that the log is back: another relay may hold the entries.
       const error =
         outage ?? (claimed === 0 && failures > 0 ? options.target.producer.unhealthyReason : undefined);

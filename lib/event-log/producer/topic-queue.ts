@@ -1,13 +1,12 @@
 import { setImmediate as turn, setTimeout as sleep } from "node:timers/promises";
 
-import { batchDelayMs } from "#runtime/batching.ts";
+import { createBatchPacer } from "#runtime/batch-pacer.ts";
 import { type Logger } from "#runtime/log.ts";
 import { takePriority } from "#runtime/priority.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { errorText, publicErrorText } from "../errors.ts";
 import { backoff, pause } from "../waiting.ts";
-import { createPacer } from "./pacer.ts";
 import { type Batch, renewed, finishAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
 import { type Sender, type SendFailure } from "./sender.ts";
 
@@ -49,7 +48,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   const { sender, topic, log } = options;
   const connected = Promise.withResolvers<void>();
   const stop = new AbortController();
-  const pacer = sender.hasCostlyBatches ? createPacer(batchDelayMs) : undefined;
+  const pacer = sender.hasCostlyBatches ? createBatchPacer() : undefined;
   let waiting = new Set<PendingRecord>();
   /** Set while the queue is idle. */
   let wake: PromiseWithResolvers<void> | undefined;
@@ -122,6 +121,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
       const delayMs = pacer?.delayAt(performance.now()) ?? 0;
       if (delayMs > 0) await sleep(Math.ceil(delayMs));
       await sendNext();
+      pacer?.endAt(performance.now(), waiting.size > 0);
       if (failure !== undefined) await pause(backoff(failure.failures, 100, 1_000), stop.signal);
     }
   }
@@ -180,7 +180,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   return {
     add(pending) {
       waiting.add(pending);
-      pacer?.add();
+      pacer?.add(1);
       wake?.resolve();
       wake = undefined;
     },
