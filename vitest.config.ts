@@ -1,4 +1,5 @@
 import { globSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { defineConfig, type ViteUserConfig } from "vitest/config";
 
 import { hasBothLogsTag, whyNoKafka } from "./test/support/kafka.ts";
@@ -71,8 +72,10 @@ const slow = {
 };
 const slowCases = { ...slow, tagsFilter: ["slow"] };
 
-// Release files replace more of their process's state, and start whole clusters.
-const isolated = { ...common, isolate: true, sequence: { groupOrder: 3 } };
+// Release files replace more of their process's state, and start whole clusters. With more files than cores, their
+// requests and leases would time out.
+const onePerCore = { maxWorkers: availableParallelism() };
+const isolated = { ...common, ...onePerCore, isolate: true, sequence: { groupOrder: 3 } };
 const alone = { ...isolated, maxWorkers: 1, sequence: { groupOrder: 1 } };
 
 const config: ViteUserConfig = defineConfig({
@@ -101,6 +104,8 @@ const config: ViteUserConfig = defineConfig({
       {
         test: {
           ...shared,
+          ...onePerCore,
+          sequence: { groupOrder: 5 },
           name: REPEAT_ON_KAFKA,
           include: files.filter(hasBothLogsTag),
           provide: { isRepeatOnKafka: true },

@@ -1,11 +1,12 @@
-// `npm run release -- VERSION`: checks that the bundled PostgreSQL is up to date, lists the other outdated
-// dependencies, and sets the version. It commits and publishes nothing.
+// `npm run release -- VERSION`: checks that the release tier has passed and that the bundled PostgreSQL is up to date, lists the
+// other outdated dependencies, and sets the version. It commits and publishes nothing.
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 
 import { compareVersions } from "#runtime/versions/safe.ts";
 
 import { setVersion } from "./package/set-version.ts";
+import { describeFile, readResults, resultsPathOf } from "./release-tier/results.ts";
 
 const GO_ON = "--allow-old-pins";
 const NPM_TIMEOUT_MS = 300_000;
@@ -29,6 +30,7 @@ function release(args: readonly string[]): void {
     throw new Error(`Usage: npm run release -- MAJOR.MINOR.PATCH [${GO_ON}]`);
   if (compareVersions(version, current) <= 0) throw new Error(`The version must be higher than ${current}.`);
 
+  checkReleaseTier();
   print("Outdated dependencies", listOutdated());
   const behind = listOldPins();
   print("Pins that are behind their line", behind);
@@ -38,6 +40,21 @@ function release(args: readonly string[]): void {
         `To release without that, add ${GO_ON}.`,
     );
   print(`Set the version to ${version} in`, setVersion(version));
+}
+
+function checkReleaseTier(): void {
+  const path = resultsPathOf(process.cwd());
+  if (path === undefined)
+    throw new Error(
+      "Nothing was changed, because there are uncommitted changes. Commit them, and run: .ci/run release",
+    );
+  const { missing, passedOnlyAlone } = readResults(path);
+  print("Files of the release tier that passed only alone", passedOnlyAlone.map(describeFile));
+  print("Files of the release tier that have not passed", missing?.map(describeFile) ?? []);
+  if (missing?.length !== 0)
+    throw new Error(
+      "Nothing was changed, because the release tier has not passed at this commit. Run: .ci/run release",
+    );
 }
 
 function listOutdated(): string[] {

@@ -9,6 +9,12 @@ await prepare();
 process.env.NODE_COMPILE_CACHE ??= join(root, "node_modules", ".cache", "node");
 
 const args = process.argv.slice(2);
+if (args[0] === "--release") {
+  const { RELEASE_PROJECTS, runReleaseTier } = await import("./release-tier/run.ts");
+  // With further arguments, a file may run only in part, so its result is not recorded.
+  if (args.length === 1) process.exit(await runReleaseTier(root, (each) => run(process.execPath, each)));
+  args.splice(0, 1, ...RELEASE_PROJECTS.map((project) => `--project=${project}`));
+}
 if (!args.some((arg) => arg.startsWith("--project"))) {
   const hasFilter = args.some((arg) => !arg.startsWith("-"));
   const tiers = ["quick", ...(hasFilter ? ["slow", "slow-isolated", "release", "release-alone"] : [])];

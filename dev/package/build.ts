@@ -29,7 +29,7 @@ const NOT_SHIPPED = [
   /^sdk\/python$/,
   /^lib\/postgres\/schema\/ddl$/,
   // Of the scripts in dev/, only three are `weir` commands.
-  /^dev\/(package|site|broker\/older|(?!(init|start|token)\.ts)[\w.-]+\.(ts|mjs))$/,
+  /^dev\/(package|release-tier|site|broker\/older|(?!(init|start|token)\.ts)[\w.-]+\.(ts|mjs))$/,
 ];
 
 rmSync(dist, { recursive: true, force: true });

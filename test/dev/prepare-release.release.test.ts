@@ -1,4 +1,4 @@
-import { execFile } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
 
+import { record, resultsPathOf } from "../../dev/release-tier/results.ts";
 import { listFiles } from "../support/repository.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
@@ -24,10 +25,40 @@ let registry: string;
 
 const read = (file: string): string => readFileSync(join(clone, file), "utf8");
 
+const TIER = [{ project: "release", file: "test/a.release.test.ts" }];
+
+function commit(): void {
+  const git = (...args: string[]) => execFileSync("git", args, { cwd: clone });
+  git("init", "--quiet");
+  git("add", "--all");
+  git(
+    "-c",
+    "user.name=test",
+    "-c",
+    "user.email=test@example.com",
+    "commit",
+    "--quiet",
+    "--allow-empty",
+    "-m",
+    "test",
+  );
+}
+
+/** Commits, and records that the release tier has run at that commit. */
+function runTier({ hasPassed = true } = {}): void {
+  commit();
+  const path = resultsPathOf(clone)!;
+  record(path, { files: TIER });
+  record(path, { ...TIER[0]!, hasPassed, isAlone: false });
+}
+
 beforeEach(async () => {
   clone = mkdtempSync(join(tmpdir(), "weir-release-"));
   for (const file of FILES) cpSync(join(ROOT, file), join(clone, file));
   writeFileSync(join(clone, "CHANGELOG.md"), "# Changelog\n\n## Unreleased\n\n## 0.1.0\n");
+  // npm keeps its cache in HOME.
+  writeFileSync(join(clone, ".gitignore"), ".npm\n");
+  runTier();
   newer = {};
   const server = createServer((request, response) => {
     const name = decodeURIComponent(request.url!.slice(1));
@@ -105,7 +136,23 @@ test.for<[string, string[], () => void, RegExp]>([
     () => (newer = undefined),
     /^Nothing was changed, because npm .* failed: .*E403/,
   ],
-  ["a changelog without news", [NEXT], () => writeFileSync(join(clone, "CHANGELOG.md"), ""), /Unreleased/],
+  [
+    "a changelog without news",
+    [NEXT],
+    () => {
+      writeFileSync(join(clone, "CHANGELOG.md"), "");
+      runTier();
+    },
+    /Unreleased/,
+  ],
+  ["a commit after the release tier", [NEXT], commit, /release tier has not passed/],
+  [
+    "a failure in the release tier",
+    [NEXT],
+    () => runTier({ hasPassed: false }),
+    /release tier has not passed/,
+  ],
+  ["a change after the release tier", [NEXT], () => writeFileSync(join(clone, "new.ts"), ""), /uncommitted/],
 ])("changes nothing with %s", async ([, args, prepare, message]) => {
   prepare();
   expect(await release(...args)).toMatchObject({ failed: true, stderr: expect.stringMatching(message) });
