@@ -49,7 +49,7 @@ const atRate = (perSecond: number, ms = RUN_MS): number[] =>
 test.for([
   { machine: BUSY, perSecond: 200, intervalMs: 12 },
   { machine: { batchMs: 2, activeMs: 1.8 }, perSecond: 1_000, intervalMs: 4 },
-  { machine: { batchMs: 12, activeMs: 12 }, perSecond: 100, intervalMs: 20 },
+  { machine: { batchMs: 24, activeMs: 24 }, perSecond: 100, intervalMs: 40 },
 ])("records that queue at $perSecond a second are mostly sent every $intervalMs ms", (each) => {
   const { batches } = simulate(true, each.machine, atRate(each.perSecond));
   expect(RUN_MS / batches).toBeGreaterThan(0.9 * each.intervalMs);

@@ -62,8 +62,8 @@ const QUEUEING_SHARE = 0.75;
 const MIN_SHARE_WITH_ARRIVALS = 0.25;
 /** An interval is long enough that the work which one batch has caused would take this share of it. */
 const TARGET_SHARE = 0.45;
-/** A longer interval adds more latency than it saves in queues. */
-const MAX_INTERVAL_MS = 20;
+/** The work for a large batch is mostly that for its events, which a longer interval would not save. */
+const MAX_INTERVAL_MS = 40;
 
 /** The time from the start of one batch to the start of the next. It is 0 unless events queued in a busy process. */
 export function intervalAfter(sample: StepSample): number {
