@@ -36,6 +36,10 @@ beforeAll(async () => {
   return () => resources.disposeAsync();
 });
 
+async function matcherOf(tx: Tx, events: readonly StoredEvent[]) {
+  return readRecipients(tx, events, await tx.query(lockRecipients(events)));
+}
+
 /** An empty queue, with a consumer that waits for up to three deliveries. */
 async function startWaiting(options: QueueOptions = {}) {
   const [queue, store, call] = [await createQueue(db, options), createEventStore(db), new AbortController()];
@@ -61,10 +65,9 @@ async function startWaiting(options: QueueOptions = {}) {
       return commit(db, store, [{ claim, batch }], { pulls });
     },
     /** Commits a delivery, but leaves it to the caller to tell the wait. */
-    fanOut: (beforeCommit?: (tx: Tx) => Promise<unknown>) =>
+    fanOut: (beforeCommit?: (tx: Tx) => Promise<unknown>, events = [queue.event("a")]) =>
       transaction(db, async (tx) => {
-        const events = [queue.event("a")];
-        const matcher = await readRecipients(tx, events, await tx.query(lockRecipients(events)));
+        const matcher = await matcherOf(tx, events);
         const listeners: ((isCommitted: boolean) => void)[] = [];
         await fanOut({ ...tx, onEnd: (each) => void listeners.push(each) }, events, matcher, { db, pulls });
         await tx.flush();
@@ -149,6 +152,23 @@ it.each([false, true])("no statement can follow the fan-out (ordered: %s)", asyn
   await expect(queue.fanOut(async (tx) => tx.defer({ text: "select" }))).rejects.toThrow(
     "planner's settings",
   );
+});
+
+it("a wait gets nothing if one of the deliveries existed already, and the new one is released", async () => {
+  const queue = await startWaiting();
+  const existing = queue.event("existing");
+  await transaction(db, async (tx) => fanOut(tx, [existing], await matcherOf(tx, [existing]), { db }));
+  // Otherwise the existing delivery would be a backlog, which stops handovers.
+  await db.pool.query(
+    "update delivery.delivery set due_at = now() + interval '1 hour' where subscription = $1",
+    [queue.key],
+  );
+  const storing = await queue.fanOut(undefined, [existing, queue.event("fresh")]);
+  expect(await queue.leaseCount()).toBe(1);
+  storing.committed();
+  expect(await queue.taken()).toEqual([]);
+  await expect.poll(queue.leaseCount).toBe(0);
+  expect(await queue.states()).toEqual(["existing PENDING", "fresh PENDING"]);
 });
 
 it("storing does not wait for a busy queue", async () => {
