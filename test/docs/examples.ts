@@ -315,7 +315,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /shipped order-79/,
     },
     ...notRun(
-      "It needs a generated client. test/outbox/inbox-libraries.test.ts uses the same savepoint.",
+      "It needs a generated client. test/outbox/inbox-libraries.slow.test.ts uses the same savepoint.",
       "savepoint before_insert",
     ),
     { has: "select weir.mark_handled", prints: /^ t$/m },
@@ -427,7 +427,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...runBy("test/restores/copies.slow.test.ts", "--nothing-lost"),
   ],
   "docs/operating/retention.md": [
-    ...runBy("test/workers/consent.test.ts", "weir retention confirm"),
+    ...runBy("test/workers/consent.slow.test.ts", "weir retention confirm"),
     {
       has: "pg_class",
       before: `psql "$DATABASE_URL" -c 'create table events.event_2020_01 (like events.event_default)'`,

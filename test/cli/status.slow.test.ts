@@ -95,76 +95,70 @@ describe("with workers that do not deliver", () => {
     expect(await outputOf("deliveries list")).toBe("No deliveries.\n");
   });
 
-  test(
-    "a source that only rejects is a note and no failure, and junk to a healthy one is not even that",
-    { tags: "slow" },
-    async () => {
-      await untilMaintained();
-      const { weir } = fixture;
-      const { sources } = admin;
-      const scheme = { provider: Provider.TOKEN, header: "X-Token" };
-      for (const sourceId of ["healthy", "mistyped", "unused"])
-        await sources.createSource({
-          sourceId,
-          source: { scheme, locations: { id: "none" } },
-          secret: "right",
-        });
-      for (const [id, token] of [
-        ["healthy", "right"],
-        ["healthy", "junk"],
-        ["mistyped", "wrong"],
-      ] as const)
-        await fetch(`${weir.baseUrl}/v1/inbound/${id}`, {
-          method: "POST",
-          body: "{}",
-          headers: { "x-token": token },
-        });
-      // A browser's request neither causes the note nor hides it.
-      for (const id of ["mistyped", "unused"]) await fetch(`${weir.baseUrl}/v1/inbound/${id}`);
-      const counts = async () =>
-        (await sources.listSources({})).sources.map(
-          ({ health }) => `${health?.acceptedCount}/${health?.rejectedCount}`,
-        );
-      await expect.poll(counts, soon).toEqual(["1/1", "0/2", "0/1"]);
-
-      await expect.poll(() => runCli(weir, "status"), soon).toMatchObject({ code: 0 });
-      const { stdout } = await runCli(weir, "status");
-      expect(stdout.split("\n").filter((line) => /^(other )?sources/.test(line))).toEqual([
-        expect.stringMatching(
-          /^sources\/mistyped +note +An inbound webhook only rejects .*SIGNATURE_MISMATCH.*: weir sources rejections sources\/mistyped$/,
-        ),
-        expect.stringMatching(/^other sources +ok +2 without problems$/),
-      ]);
-      const action = { purpose: "To see them", command: "weir sources rejections sources/mistyped" };
-      expect((await admin.status.getStatus({})).findings).toContainEqual(
-        expect.objectContaining({
-          detail: `To see them, run: ${action.command}`,
-          explanation: "",
-          actions: [
-            expect.objectContaining({
-              ...action,
-              kind: FindingActionKind.VIEW,
-              resource: "sources/mistyped",
-            }),
-          ],
-        }),
-      );
-      expect(JSON.parse((await runCli(weir, "status", "--json")).stdout).checks).toContainEqual(
-        expect.objectContaining({ name: "sources/mistyped", actions: [action] }),
-      );
-
-      expect(
-        await runCli(weir, "status", "--token", await weir.token({ scope: "admin.read" })),
-      ).toMatchObject({
-        code: 0,
-        stdout: expect.stringMatching(/^sources +skipped .*sources\.read/m),
+  test("a source that only rejects is a note and no failure, and junk to a healthy one is not even that", async () => {
+    await untilMaintained();
+    const { weir } = fixture;
+    const { sources } = admin;
+    const scheme = { provider: Provider.TOKEN, header: "X-Token" };
+    for (const sourceId of ["healthy", "mistyped", "unused"])
+      await sources.createSource({
+        sourceId,
+        source: { scheme, locations: { id: "none" } },
+        secret: "right",
       });
-      const narrow = await runCli(weir, "status", "--token", await weir.token({ scope: "sources.read" }));
-      expect(narrow.stdout).toMatch(
-        /^sources\/mistyped +note .*^consumers +skipped +needs the scope admin.read$/ms,
+    for (const [id, token] of [
+      ["healthy", "right"],
+      ["healthy", "junk"],
+      ["mistyped", "wrong"],
+    ] as const)
+      await fetch(`${weir.baseUrl}/v1/inbound/${id}`, {
+        method: "POST",
+        body: "{}",
+        headers: { "x-token": token },
+      });
+    // A browser's request neither causes the note nor hides it.
+    for (const id of ["mistyped", "unused"]) await fetch(`${weir.baseUrl}/v1/inbound/${id}`);
+    const counts = async () =>
+      (await sources.listSources({})).sources.map(
+        ({ health }) => `${health?.acceptedCount}/${health?.rejectedCount}`,
       );
-    },
-  );
+    await expect.poll(counts, soon).toEqual(["1/1", "0/2", "0/1"]);
+
+    await expect.poll(() => runCli(weir, "status"), soon).toMatchObject({ code: 0 });
+    const { stdout } = await runCli(weir, "status");
+    expect(stdout.split("\n").filter((line) => /^(other )?sources/.test(line))).toEqual([
+      expect.stringMatching(
+        /^sources\/mistyped +note +An inbound webhook only rejects .*SIGNATURE_MISMATCH.*: weir sources rejections sources\/mistyped$/,
+      ),
+      expect.stringMatching(/^other sources +ok +2 without problems$/),
+    ]);
+    const action = { purpose: "To see them", command: "weir sources rejections sources/mistyped" };
+    expect((await admin.status.getStatus({})).findings).toContainEqual(
+      expect.objectContaining({
+        detail: `To see them, run: ${action.command}`,
+        explanation: "",
+        actions: [
+          expect.objectContaining({
+            ...action,
+            kind: FindingActionKind.VIEW,
+            resource: "sources/mistyped",
+          }),
+        ],
+      }),
+    );
+    expect(JSON.parse((await runCli(weir, "status", "--json")).stdout).checks).toContainEqual(
+      expect.objectContaining({ name: "sources/mistyped", actions: [action] }),
+    );
+
+    expect(await runCli(weir, "status", "--token", await weir.token({ scope: "admin.read" }))).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/^sources +skipped .*sources\.read/m),
+    });
+    const narrow = await runCli(weir, "status", "--token", await weir.token({ scope: "sources.read" }));
+    expect(narrow.stdout).toMatch(
+      /^sources\/mistyped +note .*^consumers +skipped +needs the scope admin.read$/ms,
+    );
+  });
 
   test("a key that is about to expire is a warning, unless it is short-lived, unused or replaced", async () => {
     // Its scope, and in days from now its creation, expiry and last use.
@@ -246,7 +240,7 @@ describe("with workers that do not deliver", () => {
 
   test(
     "due webhooks are a problem only if they are the operator's, healthy, and held by no worker",
-    { tags: "slow", timeout: 90_000 },
+    { timeout: 90_000 },
     async () => {
       await untilMaintained();
       const url = `http://${CLOSED_ADDRESS}/`;
@@ -327,26 +321,22 @@ test("an old event is a problem only while its partition stands still and the gr
   expect(await parts()).toEqual([]);
 }, 60_000);
 
-test(
-  "a view that blocks retention is reported with its name, until the worker stops",
-  { tags: "slow" },
-  async () => {
-    await db.query(`
+test("a view that blocks retention is reported with its name, until the worker stops", async () => {
+  await db.query(`
     create table events.event_2020_01 partition of events.event for values from ('2020-01-01Z') to ('2020-02-01Z');
     create view public.january as table events.event_2020_01`);
-    const worker = await startConfirmedWorker(fixture.weir, {
-      WEIR_WORKER_ROLES: "maintain",
-      WEIR_RETENTION: "13mo",
-      WEIR_RETENTION_DROP: "false",
-    });
-    await expect.poll(parts, soon).toEqual(["maintain role"]);
-    expect((await readStatus(fixture.weir)).problems["maintain role"]).toMatch(
-      /retention: .*view january depends on table events.event_2020_01.* Drop what depends on it/,
-    );
-    await worker.stop();
-    expect(await parts()).toEqual([]);
-  },
-);
+  const worker = await startConfirmedWorker(fixture.weir, {
+    WEIR_WORKER_ROLES: "maintain",
+    WEIR_RETENTION: "13mo",
+    WEIR_RETENTION_DROP: "false",
+  });
+  await expect.poll(parts, soon).toEqual(["maintain role"]);
+  expect((await readStatus(fixture.weir)).problems["maintain role"]).toMatch(
+    /retention: .*view january depends on table events.event_2020_01.* Drop what depends on it/,
+  );
+  await worker.stop();
+  expect(await parts()).toEqual([]);
+});
 
 test("a transaction is old by its age, or by the transactions since if the role cannot see its age", async () => {
   await using own = openDatabase(fixture.weir.databaseUrl);

@@ -312,47 +312,43 @@ it("links each event that has its own trace to the call's span, and starts no tr
   expect(headerOf((await recordOf(events[0]!.id)).headers, "traceparent")).toBeUndefined();
 });
 
-it(
-  "continues the trace in an event's extension, unless its request names one",
-  { tags: "slow" },
-  async () => {
-    await using sampling = await startWeir({
-      env: { WEIR_OTLP_ENDPOINT: `${sink.url}/`, WEIR_TRACE_SAMPLING: "1" },
+it("continues the trace in an event's extension, unless its request names one", async () => {
+  await using sampling = await startWeir({
+    env: { WEIR_OTLP_ENDPOINT: `${sink.url}/`, WEIR_TRACE_SAMPLING: "1" },
+  });
+  const key = await sampling.token();
+  const [overHttp, overRpc, ofRequest, ignored] = [
+    createCaller(),
+    createCaller(),
+    createCaller(),
+    createCaller(),
+  ];
+  const eventOf = ({ headers }: Caller) => sketch({ traceparent: headers["traceparent"] });
+  for (const [event, own] of [
+    [eventOf(overHttp), {}],
+    [eventOf(ignored), ofRequest.headers],
+  ] as const) {
+    const { headers, body } = toStructured(event);
+    await fetch(`${sampling.baseUrl}/v1/events`, {
+      method: "POST",
+      headers: { ...headers, ...own, authorization: `Bearer ${key}` },
+      body,
     });
-    const key = await sampling.token();
-    const [overHttp, overRpc, ofRequest, ignored] = [
-      createCaller(),
-      createCaller(),
-      createCaller(),
-      createCaller(),
-    ];
-    const eventOf = ({ headers }: Caller) => sketch({ traceparent: headers["traceparent"] });
-    for (const [event, own] of [
-      [eventOf(overHttp), {}],
-      [eventOf(ignored), ofRequest.headers],
-    ] as const) {
-      const { headers, body } = toStructured(event);
-      await fetch(`${sampling.baseUrl}/v1/events`, {
-        method: "POST",
-        headers: { ...headers, ...own, authorization: `Bearer ${key}` },
-        body,
-      });
-    }
-    await createClients(sampling.baseUrl, key).ingest.createEvent({ event: toMessage(eventOf(overRpc)) });
+  }
+  await createClients(sampling.baseUrl, key).ingest.createEvent({ event: toMessage(eventOf(overRpc)) });
 
-    const traces = (await readLog(sampling, sampling.topic)).map(
-      ({ headers }) => headerOf(headers, "traceparent")!.split("-")[1],
-    );
-    expect(new Set(traces)).toEqual(new Set([overHttp, overRpc, ofRequest].map(({ traceId }) => traceId)));
-  },
-);
+  const traces = (await readLog(sampling, sampling.topic)).map(
+    ({ headers }) => headerOf(headers, "traceparent")!.split("-")[1],
+  );
+  expect(new Set(traces)).toEqual(new Set([overHttp, overRpc, ofRequest].map(({ traceId }) => traceId)));
+});
 
 it("counts the spans", async () => {
   const page = await weir.metrics();
   expect(Number(/^weir_trace_spans_total\{outcome="exported"\} (\d+)$/m.exec(page)?.[1])).toBeGreaterThan(0);
 });
 
-it("blocks neither requests nor shutdown while the endpoint does not respond", { tags: "slow" }, async () => {
+it("blocks neither requests nor shutdown while the endpoint does not respond", async () => {
   const { ingest } = createClients(weir.baseUrl, token, "gRPC", createCaller().headers);
   const send = async (): Promise<boolean> =>
     (await ingest.createEvent({ event: toMessage(sketch()) })).receipt !== undefined;

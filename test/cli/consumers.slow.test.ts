@@ -205,7 +205,7 @@ test("exits with 2 and explains invalid arguments", async () => {
 
 test(
   "a destructive action runs after typing the group's name, but not after another word, Ctrl-C or Ctrl-D",
-  { tags: "slow", timeout: 120_000 },
+  { timeout: 120_000 },
   async () => {
     // A request that would be rejected fails before the prompt.
     await run("start", group, "--wait", "0");

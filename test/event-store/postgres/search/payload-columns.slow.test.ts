@@ -173,7 +173,7 @@ async function expectAgreement(db: Database): Promise<void> {
 
 test(
   "columns, scans and plain SQL agree on awkward payloads, through late events, erasure, retention and a restart",
-  { tags: "slow", timeout: 180_000 },
+  { timeout: 180_000 },
   async () => {
     const { db, url } = await openRollupDatabase();
     const first = await append(db, 500, awkwardEvents(1));
@@ -227,38 +227,34 @@ const CLOCK_CHANGES = [
 ] as const;
 const ORDERS = ["key", "key desc", "count desc", "p50", "distinct", "sum desc", "max"];
 
-test(
-  "columns, scans and plain SQL agree on every period around changes of the clock",
-  { tags: "slow" },
-  async () => {
-    const { db } = await openRollupDatabase();
-    const random = createRandom(6);
-    const changes = CLOCK_CHANGES.flatMap(([, ...times]) => times.map(Date.parse));
-    const payloadOf = awkwardEvents(7);
-    const nearChange = (index: number) => {
-      // Events fall on the starts of periods and just before them, within hours of a change or within days.
-      const steps = (random.below(41) - 20) * random.pick([1, 1, 24]);
-      const time = random.pick(changes) + steps * 300_000 - random.below(2);
-      return { ...payloadOf(index), time: new Date(time).toISOString(), acceptTime: time };
-    };
-    await append(db, 400, nearChange);
-    await groupAll(db);
-    await append(db, 20, nearChange);
-    for (const [timeZone] of CLOCK_CHANGES)
-      for (const unit of TIME_UNITS) {
-        const error = await compareWithSql(db, "", {
-          groupBy: random.pick([[unit], [unit, "type"], ["data.k", unit]]),
-          timeZone,
-          percentileOf: "data.cents",
-          percentiles: RANKS,
-          distinct: "data.v",
-          orderBy: random.pick(ORDERS),
-          ...(random.chance(0.3) && { limit: 1 + random.below(50) }),
-        });
-        expect(error).toBe(0);
-      }
-  },
-);
+test("columns, scans and plain SQL agree on every period around changes of the clock", async () => {
+  const { db } = await openRollupDatabase();
+  const random = createRandom(6);
+  const changes = CLOCK_CHANGES.flatMap(([, ...times]) => times.map(Date.parse));
+  const payloadOf = awkwardEvents(7);
+  const nearChange = (index: number) => {
+    // Events fall on the starts of periods and just before them, within hours of a change or within days.
+    const steps = (random.below(41) - 20) * random.pick([1, 1, 24]);
+    const time = random.pick(changes) + steps * 300_000 - random.below(2);
+    return { ...payloadOf(index), time: new Date(time).toISOString(), acceptTime: time };
+  };
+  await append(db, 400, nearChange);
+  await groupAll(db);
+  await append(db, 20, nearChange);
+  for (const [timeZone] of CLOCK_CHANGES)
+    for (const unit of TIME_UNITS) {
+      const error = await compareWithSql(db, "", {
+        groupBy: random.pick([[unit], [unit, "type"], ["data.k", unit]]),
+        timeZone,
+        percentileOf: "data.cents",
+        percentiles: RANKS,
+        distinct: "data.v",
+        orderBy: random.pick(ORDERS),
+        ...(random.chance(0.3) && { limit: 1 + random.below(50) }),
+      });
+      expect(error).toBe(0);
+    }
+});
 
 const SUM = { groupBy: ["data.k"], sum: "data.v", latest: true };
 const plain = (index: number) => json({ k: `c${index % 3}`, v: index / 4 });
@@ -484,7 +480,7 @@ test("only the events with a very long array are scanned, and only for the paths
   expect(await scannedFor(db, "", { sum: "data.lines[*].rare" })).toBe(2);
 });
 
-test("a group ends before an array overflows, unless it would be small", { tags: "slow" }, async () => {
+test("a group ends before an array overflows, unless it would be small", async () => {
   const { db } = await openRollupDatabase();
   await append(db, 1_500, (index) => orderOf(index, 50));
   await groupAll(db);
@@ -524,7 +520,6 @@ test("an erased value and an erased member name leave the list columns", async (
 
 test.runIf(hasHistory())(
   "an erasure by Weir 0.14 leaves nothing in the list columns, and sums stay right",
-  { tags: "slow" },
   async () => {
     const { db, url } = await openRollupDatabase();
     using released = await checkOutReleased(RELEASES["0.14.0"]);

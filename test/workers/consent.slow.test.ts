@@ -215,7 +215,7 @@ test("migrating with an unconfirmed period leaves the table partitions as they a
 test.each([
   [{ ...MONTHS, periods: [] }, MONTHS],
   [null, KEEP_FOREVER],
-])("an upgrade confirms what the workers last applied: %j", { tags: "slow" }, async (last, confirmed) => {
+])("an upgrade confirms what the workers last applied: %j", async (last, confirmed) => {
   await using database = await createDatabaseBefore("0193");
   const retention = last === null ? "null" : `'${JSON.stringify(last)}'`;
   await runOnce(

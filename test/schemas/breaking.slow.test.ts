@@ -185,39 +185,33 @@ test("after a random change of a zod schema that is called safe, events read the
     for (const [writer, values] of [was, is]) expectSameReading(was[0], is[0], writer, await sample(values));
 });
 
-test(
-  "after a random change of a message that is called safe, events read the same both ways, and buf agrees",
-  { tags: "slow" },
-  async () => {
-    const proto2 = (field: string): string => `syntax = "proto2"; message M { ${field} }`;
-    const changes = [
-      ...(await sample(CHANGES, 400)).map((pair) => pair.map(buildProto)),
-      ["optional int32 a = 1;", "required int32 a = 1;"].map(proto2),
-      ["", "required int32 a = 1;"].map(proto2),
-      ["optional int32 a = 1 [default = 1];", "optional int32 a = 1 [default = 2];"].map(proto2),
-    ].filter(([was, is]) => was !== is);
-    const before = compileMessages(changes.map(([was]) => was!));
-    const after = compileMessages(changes.map(([, is]) => is!));
-    const safe = [...changes.keys()].filter((index) =>
-      isSafe(before.messages[index]!, after.messages[index]!),
-    );
-    expect(safe.length).toBeGreaterThan(10);
-    for (const index of safe) {
-      const [was, is] = [before.messages[index]!, after.messages[index]!];
-      for (const writer of [was, is]) expectSameReading(was, is, writer, await sample(initsOf(writer)));
-    }
+test("after a random change of a message that is called safe, events read the same both ways, and buf agrees", async () => {
+  const proto2 = (field: string): string => `syntax = "proto2"; message M { ${field} }`;
+  const changes = [
+    ...(await sample(CHANGES, 400)).map((pair) => pair.map(buildProto)),
+    ["optional int32 a = 1;", "required int32 a = 1;"].map(proto2),
+    ["", "required int32 a = 1;"].map(proto2),
+    ["optional int32 a = 1 [default = 1];", "optional int32 a = 1 [default = 2];"].map(proto2),
+  ].filter(([was, is]) => was !== is);
+  const before = compileMessages(changes.map(([was]) => was!));
+  const after = compileMessages(changes.map(([, is]) => is!));
+  const safe = [...changes.keys()].filter((index) => isSafe(before.messages[index]!, after.messages[index]!));
+  expect(safe.length).toBeGreaterThan(10);
+  for (const index of safe) {
+    const [was, is] = [before.messages[index]!, after.messages[index]!];
+    for (const writer of [was, is]) expectSameReading(was, is, writer, await sample(initsOf(writer)));
+  }
 
-    const config = JSON.stringify({ version: "v2", breaking: { use: ["WIRE_JSON"] } });
-    const args = ["breaking", "--against", before.folder, "--config", config, "--error-format", "json"];
-    const { stdout } = spawnSync(BUF, args, { cwd: after.folder, encoding: "utf8" });
-    const rejected = stdout
-      .trim()
-      .split("\n")
-      .map((line) => Number(/(\d+)\.proto$/.exec(JSON.parse(line).path)![1]));
-    expect(new Set(rejected).size).toBeGreaterThan(100);
-    expect(safe.filter((index) => rejected.includes(index)).map((index) => changes[index])).toEqual([]);
-  },
-);
+  const config = JSON.stringify({ version: "v2", breaking: { use: ["WIRE_JSON"] } });
+  const args = ["breaking", "--against", before.folder, "--config", config, "--error-format", "json"];
+  const { stdout } = spawnSync(BUF, args, { cwd: after.folder, encoding: "utf8" });
+  const rejected = stdout
+    .trim()
+    .split("\n")
+    .map((line) => Number(/(\d+)\.proto$/.exec(JSON.parse(line).path)![1]));
+  expect(new Set(rejected).size).toBeGreaterThan(100);
+  expect(safe.filter((index) => rejected.includes(index)).map((index) => changes[index])).toEqual([]);
+});
 
 test.each([
   ["int64 net = 1; int64 tax = 2;", "int64 tax = 1; int64 net = 2;", []],

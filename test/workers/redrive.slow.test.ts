@@ -133,7 +133,7 @@ test.concurrent("allows one open redrive per group, and returns its id to a seco
   await start(fixture);
 });
 
-test.concurrent("respects its rate limit", { tags: "slow" }, async ({ expect }) => {
+test.concurrent("respects its rate limit", async ({ expect }) => {
   await using fixture = await openWorkerFixture();
   await letters(fixture, 150);
   const redrive = await start(fixture, { maxPerSecond: 50 });
@@ -171,94 +171,86 @@ test.concurrent("pausing, resuming and cancelling take effect within one chunk",
   expect(new Set(await replayedIds(fixture))).toEqual(new Set(upTo(200)));
 });
 
-test.concurrent(
-  "stops after the current chunk when paused or cancelled, even at full speed",
-  { tags: "slow" },
-  async ({ expect }) => {
-    for (const to of ["PAUSED", "CANCELLED"] as const) {
-      await using fixture = await openWorkerFixture();
-      await letters(fixture, 1_300);
-      const redrive = await start(fixture);
-      await using producer = createProducer(fixture, fixture.events);
-      let published = 0;
-      const publish: typeof producer.publish = async (record, signal) => {
-        published += 1;
-        if (published === 10) await controlRedrive(fixture.db, fixture.group, redrive.id, to);
-        return producer.publish(record, signal);
-      };
-      await using running = run(fixture, { producer: { publish } });
-      await expect.poll(() => running.lines(), soon).toContain("Stopped running a redrive");
-      const { state, counts, owner, cursor } = await currentRedrive(fixture, redrive);
-      expect({ state, counts, published }).toEqual({
-        state: to,
-        counts: { REPLAYED: 1_000 },
-        published: 1_000,
-      });
-      expect(cursor?.offset).toBe(999n);
-      expect(owner === undefined).toBe(to === "PAUSED");
-    }
-  },
-);
-
-test.concurrent(
-  "only one of two workers runs it, and a worker that loses its lease stops",
-  { tags: "slow" },
-  async ({ expect }) => {
+test.concurrent("stops after the current chunk when paused or cancelled, even at full speed", async ({
+  expect,
+}) => {
+  for (const to of ["PAUSED", "CANCELLED"] as const) {
     await using fixture = await openWorkerFixture();
-    await letters(fixture, 300);
-    const redrive = await start(fixture, { maxPerSecond: 50 });
-    await using one = run(fixture);
-    await using other = run(fixture);
-    await expect
-      .poll(async () => (await currentRedrive(fixture, redrive)).counts.REPLAYED ?? 0, soon)
-      .toBeGreaterThan(0);
-    expect((await currentRedrive(fixture, redrive)).epoch).toBe(1n);
-    await fixture.db.pool.query(
-      "update admin.redrive set epoch = epoch + 1, owner = 'x', lease_until = null",
-    );
-    await expect.poll(async () => (await currentRedrive(fixture, redrive)).state, soon).toBe("COMPLETED");
-    const fenced = 'weir_redrive_chunks_total{outcome="fenced"}';
-    expect((await one.metric(fenced)) + (await other.metric(fenced))).toBe(1);
-    const ids = await replayedIds(fixture);
-    expect(new Set(ids)).toEqual(new Set(upTo(300)));
-    expect(ids.length).toBeLessThanOrEqual(350);
-  },
-);
-
-test.concurrent(
-  "waits while the log accepts nothing, reports the dead letter and the reason, and resumes without a gap",
-  { tags: "slow" },
-  async ({ expect }) => {
-    await using fixture = await openWorkerFixture();
-    await letters(fixture, 40);
-    const redrive = await start(fixture, { maxPerSecond: 10 });
-    let isUnavailable = true;
+    await letters(fixture, 1_300);
+    const redrive = await start(fixture);
     await using producer = createProducer(fixture, fixture.events);
-    await using _running = run(fixture, {
-      producer: {
-        // From the middle of the second chunk, publish to a topic that does not exist.
-        publish: (record, signal) =>
-          producer.publish(
-            isUnavailable && idOf(record) === "15" ? { ...record, topic: "not-there" } : record,
-            signal,
-          ),
-      },
+    let published = 0;
+    const publish: typeof producer.publish = async (record, signal) => {
+      published += 1;
+      if (published === 10) await controlRedrive(fixture.db, fixture.group, redrive.id, to);
+      return producer.publish(record, signal);
+    };
+    await using running = run(fixture, { producer: { publish } });
+    await expect.poll(() => running.lines(), soon).toContain("Stopped running a redrive");
+    const { state, counts, owner, cursor } = await currentRedrive(fixture, redrive);
+    expect({ state, counts, published }).toEqual({
+      state: to,
+      counts: { REPLAYED: 1_000 },
+      published: 1_000,
     });
-    await expect
-      .poll(async () => (await currentRedrive(fixture, redrive)).error, soon)
-      .toMatch(
-        /^The event log did not accept the record of deadLetters\/.*5: this producer is not configured for topic not-there$/,
-      );
-    const { state, cursor, failures } = await currentRedrive(fixture, redrive);
-    expect(state).toBe("RUNNING");
-    expect(failures).toBeGreaterThan(0);
-    expect(cursor!.offset).toBe(9n);
-    isUnavailable = false;
-    await expect.poll(async () => (await currentRedrive(fixture, redrive)).state, soon).toBe("COMPLETED");
-    expect(await currentRedrive(fixture, redrive)).toMatchObject({
-      error: undefined,
-      counts: { REPLAYED: 40 },
-    });
-    expect(new Set(await replayedIds(fixture))).toEqual(new Set(upTo(40)));
-  },
-);
+    expect(cursor?.offset).toBe(999n);
+    expect(owner === undefined).toBe(to === "PAUSED");
+  }
+});
+
+test.concurrent("only one of two workers runs it, and a worker that loses its lease stops", async ({
+  expect,
+}) => {
+  await using fixture = await openWorkerFixture();
+  await letters(fixture, 300);
+  const redrive = await start(fixture, { maxPerSecond: 50 });
+  await using one = run(fixture);
+  await using other = run(fixture);
+  await expect
+    .poll(async () => (await currentRedrive(fixture, redrive)).counts.REPLAYED ?? 0, soon)
+    .toBeGreaterThan(0);
+  expect((await currentRedrive(fixture, redrive)).epoch).toBe(1n);
+  await fixture.db.pool.query("update admin.redrive set epoch = epoch + 1, owner = 'x', lease_until = null");
+  await expect.poll(async () => (await currentRedrive(fixture, redrive)).state, soon).toBe("COMPLETED");
+  const fenced = 'weir_redrive_chunks_total{outcome="fenced"}';
+  expect((await one.metric(fenced)) + (await other.metric(fenced))).toBe(1);
+  const ids = await replayedIds(fixture);
+  expect(new Set(ids)).toEqual(new Set(upTo(300)));
+  expect(ids.length).toBeLessThanOrEqual(350);
+});
+
+test.concurrent("waits while the log accepts nothing, reports the dead letter and the reason, and resumes without a gap", async ({
+  expect,
+}) => {
+  await using fixture = await openWorkerFixture();
+  await letters(fixture, 40);
+  const redrive = await start(fixture, { maxPerSecond: 10 });
+  let isUnavailable = true;
+  await using producer = createProducer(fixture, fixture.events);
+  await using _running = run(fixture, {
+    producer: {
+      // From the middle of the second chunk, publish to a topic that does not exist.
+      publish: (record, signal) =>
+        producer.publish(
+          isUnavailable && idOf(record) === "15" ? { ...record, topic: "not-there" } : record,
+          signal,
+        ),
+    },
+  });
+  await expect
+    .poll(async () => (await currentRedrive(fixture, redrive)).error, soon)
+    .toMatch(
+      /^The event log did not accept the record of deadLetters\/.*5: this producer is not configured for topic not-there$/,
+    );
+  const { state, cursor, failures } = await currentRedrive(fixture, redrive);
+  expect(state).toBe("RUNNING");
+  expect(failures).toBeGreaterThan(0);
+  expect(cursor!.offset).toBe(9n);
+  isUnavailable = false;
+  await expect.poll(async () => (await currentRedrive(fixture, redrive)).state, soon).toBe("COMPLETED");
+  expect(await currentRedrive(fixture, redrive)).toMatchObject({
+    error: undefined,
+    counts: { REPLAYED: 40 },
+  });
+  expect(new Set(await replayedIds(fixture))).toEqual(new Set(upTo(40)));
+});

@@ -293,29 +293,24 @@ describe("weir types", () => {
     expect(await failure(get("first"))).toMatchObject({ reason: "EVENT_TYPE_NOT_FOUND" });
   });
 
-  test(
-    "pushes YAML with a schema of draft-04 in another file, and pulls a change into it",
-    { tags: "slow" },
-    async () => {
-      const file =
-        "# Billing owns this.\ntype: yaml\ndescription: Old # Short.\nschema:\n  $ref: mail.json\n";
-      const mail = {
-        $schema: "http://json-schema.org/draft-04/schema#",
-        properties: { to: { pattern: "^(?!\\.)" } },
-      };
-      const folder = folderWith({ "a.yaml": file, "mail.json": mail });
-      expect(await types("push", folder, "--yes")).toMatchObject({ code: 0, stdout: "Saved yaml\n" });
-      expect(await validate("yaml", { to: ".a" })).toMatchObject({ warnings: [{ field: "data.to" }] });
-      await store(suite.client, "yaml", [{ to: "a" }, { to: ".a" }]);
-      for (const args of [[folder], [join(folder, "mail.json"), "--type", "yaml"]])
-        expect((await types("check", ...args)).stdout).toContain("checked 2 events, 1 invalid");
+  test("pushes YAML with a schema of draft-04 in another file, and pulls a change into it", async () => {
+    const file = "# Billing owns this.\ntype: yaml\ndescription: Old # Short.\nschema:\n  $ref: mail.json\n";
+    const mail = {
+      $schema: "http://json-schema.org/draft-04/schema#",
+      properties: { to: { pattern: "^(?!\\.)" } },
+    };
+    const folder = folderWith({ "a.yaml": file, "mail.json": mail });
+    expect(await types("push", folder, "--yes")).toMatchObject({ code: 0, stdout: "Saved yaml\n" });
+    expect(await validate("yaml", { to: ".a" })).toMatchObject({ warnings: [{ field: "data.to" }] });
+    await store(suite.client, "yaml", [{ to: "a" }, { to: ".a" }]);
+    for (const args of [[folder], [join(folder, "mail.json"), "--type", "yaml"]])
+      expect((await types("check", ...args)).stdout).toContain("checked 2 events, 1 invalid");
 
-      await update("yaml", { description: "New" });
-      await types("pull", folder);
-      expect(readFileSync(join(folder, "a.yaml"), "utf8")).toBe(file.replace("Old", "New"));
-      expect((await types("push", folder, "--prune")).stdout).toBe("Nothing to change.\n");
-    },
-  );
+    await update("yaml", { description: "New" });
+    await types("pull", folder);
+    expect(readFileSync(join(folder, "a.yaml"), "utf8")).toBe(file.replace("Old", "New"));
+    expect((await types("push", folder, "--prune")).stdout).toBe("Nothing to change.\n");
+  });
 
   test("does not prune if it skipped a file", async () => {
     await update("skipped", { description: "Kept" });
@@ -337,7 +332,7 @@ describe("weir types", () => {
     });
   });
 
-  test("check skips erased events, and says so", { tags: "slow" }, async () => {
+  test("check skips erased events, and says so", async () => {
     await store(suite.client, "erased", [{ price: 1 }, { price: 2 }, { price: 3 }]);
     const erase = ["erase", 'type = "erased" AND data.price > 1', "--yes", "--url", suite.weir.baseUrl];
     const token = await suite.weir.token({ scope: "events.read events.erase" });

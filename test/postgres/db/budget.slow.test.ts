@@ -243,32 +243,28 @@ test("a caller whose login is slow takes a connection that is open", async () =>
   expect(await show(budget.open("read"), "application_name")).toBe("weir server");
 });
 
-test(
-  "if a connection is refused, callers take turns on the open ones, and one that times out learns the cause",
-  { tags: "slow" },
-  async () => {
-    await limit(1);
-    const warn = vi.fn<(message: string) => void>();
-    const log = { ...silentLogger, scope: () => ({ ...silentLogger, warn }) };
-    await using budget = openBudget("serve", { WEIR_DATABASE_CONNECT_TIMEOUT: "2s" }, log);
-    const pools = (["append", "write", "read"] as const).map((name) => budget.open(name));
-    expect(await Promise.all(pools.map((db) => show(db, "application_name")))).toEqual([
-      "weir log append",
-      "weir workers",
-      "weir server",
-    ]);
+test("if a connection is refused, callers take turns on the open ones, and one that times out learns the cause", async () => {
+  await limit(1);
+  const warn = vi.fn<(message: string) => void>();
+  const log = { ...silentLogger, scope: () => ({ ...silentLogger, warn }) };
+  await using budget = openBudget("serve", { WEIR_DATABASE_CONNECT_TIMEOUT: "2s" }, log);
+  const pools = (["append", "write", "read"] as const).map((name) => budget.open(name));
+  expect(await Promise.all(pools.map((db) => show(db, "application_name")))).toEqual([
+    "weir log append",
+    "weir workers",
+    "weir server",
+  ]);
 
-    const client = await pools[0]!.pool.connect();
-    await expect(pools[1]!.pool.connect()).rejects.toThrow("too many connections");
-    expect(warn).toHaveBeenCalledExactlyOnceWith(
-      expect.stringMatching(/no free connection slots.*WEIR_DATABASE_CONNECTIONS/),
-      expect.anything(),
-    );
-    await limit(-1);
-    await expect.poll(() => show(pools[1]!, "application_name")).toBe("weir workers");
-    client.release();
-  },
-);
+  const client = await pools[0]!.pool.connect();
+  await expect(pools[1]!.pool.connect()).rejects.toThrow("too many connections");
+  expect(warn).toHaveBeenCalledExactlyOnceWith(
+    expect.stringMatching(/no free connection slots.*WEIR_DATABASE_CONNECTIONS/),
+    expect.anything(),
+  );
+  await limit(-1);
+  await expect.poll(() => show(pools[1]!, "application_name")).toBe("weir workers");
+  client.release();
+});
 
 test("the pools of searches and of aggregations share one cache of row groups", async () => {
   await using budget = openBudget("server");

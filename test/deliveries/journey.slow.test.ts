@@ -97,7 +97,7 @@ describe("WaitForEvent", () => {
     expect(deadLetter).toMatch(new RegExp(`^deadLetters/.*:${position!.partition}:${position!.offset}$`));
   });
 
-  it("responds before the call's deadline if the timeout is longer", { tags: "slow" }, async () => {
+  it("responds before the call's deadline if the timeout is longer", async () => {
     const request = { name: formatEventName("/never", "1"), timeout: millis(60_000) };
     // Only the server has the deadline, so a slow machine cannot make the client give up first.
     const headers = { "connect-timeout-ms": "1500" };
@@ -202,59 +202,55 @@ describe("the journey", () => {
     });
   });
 
-  it(
-    "tells a removed delivery that failed from one that succeeded, also after a backfill",
-    { tags: "slow" },
-    async () => {
-      const { weir, clients } = fixture;
-      const queue = await fixture.pull();
-      const { name: subscription, source } = queue;
-      const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
-      const where = async () =>
-        (await runWithEnv(env, ["where", source, "1", "--subscription", subscription])).stdout;
-      async function lease() {
-        const { deliveries } = await clients.deliveries.pullDeliveries({ subscription });
-        return { subscription, ackIds: deliveries.map(({ ackId }) => ackId) };
-      }
-      // As the retention of any version does.
-      const purge = () =>
-        sql(
-          weir,
-          `with purged as (delete from delivery.delivery where source = $1 returning subscription, stored_at)
+  it("tells a removed delivery that failed from one that succeeded, also after a backfill", async () => {
+    const { weir, clients } = fixture;
+    const queue = await fixture.pull();
+    const { name: subscription, source } = queue;
+    const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
+    const where = async () =>
+      (await runWithEnv(env, ["where", source, "1", "--subscription", subscription])).stdout;
+    async function lease() {
+      const { deliveries } = await clients.deliveries.pullDeliveries({ subscription });
+      return { subscription, ackIds: deliveries.map(({ ackId }) => ackId) };
+    }
+    // As the retention of any version does.
+    const purge = () =>
+      sql(
+        weir,
+        `with purged as (delete from delivery.delivery where source = $1 returning subscription, stored_at)
          update delivery.queue set purged_until = stored_at from purged where queue.subscription = purged.subscription`,
-          [source],
-        );
-
-      await queue.publish("1");
-      await clients.deliveries.rejectDeliveries(await lease());
-      const { event: name, endTime } = await queue.until("1", "FAILED");
-      await purge();
-      const journey = await clients.search.getEventJourney({ name });
-      expect(journey.stations.at(-1)!.time).toEqual(endTime);
-      expect(stripVTControlCharacters(describeJourney(journey))).toContain(
-        `${subscription}: failed (REJECTED)`,
+        [source],
       );
-      const failed = await where();
-      expect(failed).toContain(JSON.stringify({ subscription, state: "FAILED", failureReason: "REJECTED" }));
-      expect(failed).toContain("last delivery failed (REJECTED)");
 
-      await clients.deliveries.recoverDeliveries({
-        subscription,
-        since: { seconds: 1n },
-        mode: RecoveryMode.MISSING,
-        allowRepeats: true,
-        dryRun: false,
-      });
-      await expect.poll(() => queue.deliveries(), { timeout: 30_000 }).toHaveLength(1);
-      await clients.deliveries.ackDeliveries(await lease());
-      expect(await where()).not.toContain("REJECTED");
-      await purge();
-      expect(await where()).toContain("It was delivered");
+    await queue.publish("1");
+    await clients.deliveries.rejectDeliveries(await lease());
+    const { event: name, endTime } = await queue.until("1", "FAILED");
+    await purge();
+    const journey = await clients.search.getEventJourney({ name });
+    expect(journey.stations.at(-1)!.time).toEqual(endTime);
+    expect(stripVTControlCharacters(describeJourney(journey))).toContain(
+      `${subscription}: failed (REJECTED)`,
+    );
+    const failed = await where();
+    expect(failed).toContain(JSON.stringify({ subscription, state: "FAILED", failureReason: "REJECTED" }));
+    expect(failed).toContain("last delivery failed (REJECTED)");
 
-      await sql(weir, "update migration.applied set applied_at = now() where name ~ 'unsuccessful'");
-      expect(await where()).toContain("probably had a delivery");
-    },
-  );
+    await clients.deliveries.recoverDeliveries({
+      subscription,
+      since: { seconds: 1n },
+      mode: RecoveryMode.MISSING,
+      allowRepeats: true,
+      dryRun: false,
+    });
+    await expect.poll(() => queue.deliveries(), { timeout: 30_000 }).toHaveLength(1);
+    await clients.deliveries.ackDeliveries(await lease());
+    expect(await where()).not.toContain("REJECTED");
+    await purge();
+    expect(await where()).toContain("It was delivered");
+
+    await sql(weir, "update migration.applied set applied_at = now() where name ~ 'unsuccessful'");
+    expect(await where()).toContain("probably had a delivery");
+  });
 
   it("shows at most the latest 20 attempts, and says so", async () => {
     const queue = await fixture.pull();
@@ -320,7 +316,7 @@ Stopped at invoice.created, to ${receiver}: failed, SMTP 550\ufffd[2J
     expect((await drawn()).trim().split("\n").at(-1)).toBe(stop);
   });
 
-  it("lists 20 deliveries of an event, and leaves out delivered ones first", { tags: "slow" }, async () => {
+  it("lists 20 deliveries of an event, and leaves out delivered ones first", async () => {
     const { clients } = fixture;
     const { name: subscription, source } = await fixture.pull();
     for (let count = 0; count < 20; count += 1) await fixture.pull({}, { filter: `source = "${source}"` });
@@ -409,7 +405,7 @@ describe("the advice on a delivery", () => {
     expect(await queue.until("2", "PENDING")).toMatchObject({ scheduleTime });
   });
 
-  it("offers no retry after an erasure, or once the subscription is deleted", { tags: "slow" }, async () => {
+  it("offers no retry after an erasure, or once the subscription is deleted", async () => {
     const { deliveries, erasures } = fixture.clients;
     const queue = await fixture.pull();
     await queue.publish("failed", "cancelled", "kept");
