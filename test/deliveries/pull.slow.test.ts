@@ -205,7 +205,7 @@ describe("a pull subscription", () => {
     expect([idsOf(deliveries), expiredAckIds]).toEqual([["new"], request.ackIds]);
   });
 
-  it("counts a nack and an expired lease as failed attempts", { tags: "slow" }, async () => {
+  it("counts a nack and an expired lease as failed attempts", async () => {
     const queue = await fixture.pull({}, { retry: { delays: [millis(10)] } });
     await queue.publish("a");
     await fixture.clients.deliveries.nackDeliveries({
