@@ -32,10 +32,10 @@ function simulate(isPaced: boolean, machine: Machine, first: readonly number[], 
     const end = next;
     now += machine.batchMs;
     total.batches += 1;
-    admit();
-    pacer.endAt(now, next > end);
     for (; total.records < end; total.records++)
       if (roundTripMs !== undefined) arrivals.push(now + roundTripMs);
+    admit();
+    pacer.endAt(now, next > end);
   }
   return total;
 }
@@ -78,6 +78,11 @@ test("the waiting ends with the load that caused it", () => {
 
 test.for([1, 100])("a lone publisher that awaits each call of %i records never waits", (records) => {
   expect(simulate(true, BUSY, spaced(records, 0), 0.5).waits).toBe(0);
+});
+
+// A relay's pass is still running when a handler gets its event and records the next one.
+test("a chain in which each record causes the next never waits, although that arrives during the batch", () => {
+  expect(simulate(true, { batchMs: 20, activeMs: 16 }, [0], -1).waits).toBe(0);
 });
 
 test.for([2, 4, 8, 32])("%i publishers that wait for each answer keep their rate", (clients) => {

@@ -49,6 +49,7 @@ export interface StepSample {
   readonly lengthMs: number;
   /** For how long the process's event loop worked. */
   readonly activeMs: number;
+  readonly records: number;
   readonly batches: number;
   /** For how long a batch was running. */
   readonly runningMs: number;
@@ -60,6 +61,8 @@ export interface StepSample {
 const QUEUEING_SHARE = 0.75;
 /** With fewer arrivals during batches, the events come from a lone publisher that waits for each answer. */
 const MIN_SHARE_WITH_ARRIVALS = 0.25;
+/** With fewer records in a batch, each may be caused by the previous one, as a handler's next event is. */
+const MIN_RECORDS_PER_BATCH = 1.1;
 /** An interval is long enough that the work which one batch has caused would take this share of it. */
 const TARGET_SHARE = 0.45;
 /** The work for a large batch is mostly that for its events, which a longer interval would not save. */
@@ -67,9 +70,11 @@ const MAX_INTERVAL_MS = 40;
 
 /** The time from the start of one batch to the start of the next. It is 0 unless events queued in a busy process. */
 export function intervalAfter(sample: StepSample): number {
-  const { lengthMs, activeMs, batches, runningMs, batchesWithArrivals } = sample;
+  const { lengthMs, activeMs, records, batches, runningMs, batchesWithArrivals } = sample;
   const isBusy = activeMs > BUSY_SHARE * lengthMs;
   const isQueueing =
-    runningMs > QUEUEING_SHARE * lengthMs && batchesWithArrivals > MIN_SHARE_WITH_ARRIVALS * batches;
+    runningMs > QUEUEING_SHARE * lengthMs &&
+    batchesWithArrivals > MIN_SHARE_WITH_ARRIVALS * batches &&
+    records > MIN_RECORDS_PER_BATCH * batches;
   return isBusy && isQueueing ? Math.min(activeMs / batches / TARGET_SHARE, MAX_INTERVAL_MS) : 0;
 }
