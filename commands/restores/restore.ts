@@ -89,10 +89,12 @@ export async function holdRestored(
     (await listForReview(db)).map(describeReview).join("\n"),
   ];
   if (!isOriginal) return [...contents, `${COPY.message} ${ONLY_A_COPY}\n${COPY.remedy}`].join("\n\n");
+  const resends = hasLog ? [LOG_RESTORED, await resendAfterRestore(db, hold, outboxes)] : [];
+  // Each resend is recorded in the hold.
   const warnings = warnBeforeStarting((await findHold(db.pool)) ?? hold);
   return [
     `${describeHold(hold)} Events are still accepted and stored. The API keys of the backup can only publish.`,
-    ...(hasLog ? [LOG_RESTORED, await resendAfterRestore(db, hold, outboxes)] : []),
+    ...resends,
     CANCELLATIONS_UNDONE,
     ...contents,
     ...warnings,

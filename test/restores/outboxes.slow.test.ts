@@ -192,6 +192,14 @@ test("a restore leaves an outbox that is being relayed alone", async () => {
   expect(await releaseRestored(db)).not.toContain("WARNING");
 });
 
+test("a restore after which every outbox has resent its events lets the workers start", async () => {
+  await record(shop.app, { id: "lost" });
+  await markPublished();
+  const report = await restore();
+  expect(report).toMatch(/outboxes\/shop: 1 pending again[^]*1\. Start Weir/);
+  expect(report).not.toContain("Start no worker");
+});
+
 test("a restore resends from shortly before the backup, and names an outbox that it cannot reach", async () => {
   for (const ago of ["1h", "5min", "0s"]) {
     await record(shop.app, { id: ago });
