@@ -3,8 +3,8 @@ import { childPath } from "./path.ts";
 import type { Place } from "./probe.ts";
 import { type Candidates, candidatesOf, type Claim, claimOn, leavesOf } from "./shapes/candidates.ts";
 import { mayAccept } from "./shapes/fit.ts";
-import { ANY, type Shape } from "./shapes/shape.ts";
-import { isContainer } from "./walk.ts";
+import { ANY, type Leaf, type Shape } from "./shapes/shape.ts";
+import { type Container, isContainer } from "./walk.ts";
 
 // Compares a validator's input with its output, to find the keys that may be unknown to the schema. For example, a schema with
 // the fields `id` and `paid` turns `{ id: 7, paid: "2026-11-30", hash: "x" }` into `{ id: 7, paid: Date }`:
@@ -31,13 +31,21 @@ export interface Suspect extends Place, Context {
   readonly claim: Claim;
 }
 
-/** Finds the suspects in a part of the input. It does not look inside their values. */
-export function findSuspects(root: unknown, rootContext: Context): Suspect[] {
+/** The shapes that describe the members of each object and list in the input. */
+export type Declarations = Map<Container, Candidates<Leaf>>;
+
+/**
+ * Finds the suspects in a part of the input. It does not look inside their values.
+ *
+ * @param declarations gets the shapes of the objects and lists that are visited.
+ */
+export function findSuspects(root: unknown, rootContext: Context, declarations: Declarations): Suspect[] {
   const suspects: Suspect[] = [];
 
   function visit(value: unknown, context: Context): void {
     if (!isContainer(value)) return;
     const leaves = leavesOf(context.candidates, value);
+    declarations.set(value, leaves);
     const output = isContainer(context.output) ? context.output : {};
     if (Array.isArray(value)) {
       const path = `${context.path}[*]`;

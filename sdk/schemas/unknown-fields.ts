@@ -5,7 +5,7 @@ import { rejectRemovedFields } from "./removed-fields.ts";
 import type { StandardSchema } from "./schema.ts";
 import { shapeOf } from "./shapes/read.ts";
 import { readStandard } from "./standard.ts";
-import { declarationOf, findSuspects, type Suspect } from "./suspects.ts";
+import { declarationOf, type Declarations, findSuspects, type Suspect } from "./suspects.ts";
 
 // A validator's output cannot be sent, because readers would transform it again. So the SDK sends the input, and decides
 // about each key by what the schema claims of it, and by whether the key makes a difference to the validator's output:
@@ -49,13 +49,14 @@ export function withoutUnknownFields(
   const probe = createProbe(text, input, output, read);
   const paths = new Set<string>();
   const candidates = { certain: [shapeOf(schema)], possible: [], isPreprocessed: false };
-  let suspects = findSuspects(input, { path: "data", output, candidates });
+  const declarations: Declarations = new Map();
+  let suspects = findSuspects(input, { path: "data", output, candidates }, declarations);
   while (suspects.length > 0) {
     const kept = removeIgnored(suspects, probe, paths);
     // A field that a transform has renamed can have unknown keys of its own.
-    suspects = kept.flatMap((suspect) => findSuspects(suspect.value, suspect));
+    suspects = kept.flatMap((suspect) => findSuspects(suspect.value, suspect, declarations));
   }
-  rejectRemovedFields(schema, input, output);
+  rejectRemovedFields(schema, input, output, declarations);
   return { text: probe.remainingText(), paths: [...paths] };
 }
 

@@ -13,6 +13,7 @@ const text = z.string();
 const user = z.object({ id: text });
 const account = user.extend({ passwordHash: text });
 const redacted = account.pipe(user as Parsed);
+const withRole = account.extend({ role: text.default("user") });
 const row = { id: "1", passwordHash };
 const omitHash = (value: Parsed): unknown =>
   Object.fromEntries(Object.entries(value).filter(([key]) => key !== "passwordHash"));
@@ -33,6 +34,12 @@ test.each<[string, z.ZodType, unknown, string]>([
     "a pipe in a list whose nulls are filtered out",
     z.array(redacted.nullable()).transform((all) => all.filter(Boolean)),
     [null, row],
+    "data[*].passwordHash",
+  ],
+  [
+    "a transform in a filtered list, in one of whose items it is null",
+    z.array(user.extend({ passwordHash: text.nullable() })).transform((all) => all.slice(1).map(omitHash)),
+    [{ id: "2", passwordHash: null }, row],
     "data[*].passwordHash",
   ],
   ["a transform that keeps only one value", account.transform(({ id }) => id), row, "data"],
@@ -85,6 +92,33 @@ test.each<[string, z.ZodType, unknown, string]>([
     { id: "1", prototype: "x" },
     "data.prototype",
   ],
+  ["a transform, beside a default", withRole.transform(omitHash), row, "data.passwordHash"],
+  [
+    "a pipe, beside a default",
+    withRole.pipe(withRole.omit({ passwordHash: true }) as Parsed),
+    row,
+    "data.passwordHash",
+  ],
+  [
+    "a transform that renames the other fields, one of which has a default inside",
+    account
+      .extend({ the_owner: z.object({ the_role: text.default("user") }) })
+      .transform((each) => camelCase(omitHash(each))),
+    { ...row, the_owner: {} },
+    "data.passwordHash",
+  ],
+  [
+    "a transform that copies a missing field",
+    account.extend({ name: text.optional() }).transform(({ id, name }) => ({ id, label: name })),
+    row,
+    "data.passwordHash",
+  ],
+  [
+    "a transform that also replaces a null",
+    account.extend({ name: z.null() }).transform(({ id }) => ({ id, label: "none" })),
+    { name: null, ...row },
+    "data.passwordHash",
+  ],
 ])("refuses a field that is removed by %s", (_, schema, data, path) => {
   expect(() => send(schema, data)).toThrow(`${path}: ${REMOVED}`);
 });
@@ -99,6 +133,47 @@ test.each<[string, z.ZodType, unknown]>([
     "an empty string that becomes undefined",
     z.object({ a: text.transform((a) => a || undefined) }),
     { a: "" },
+  ],
+  [
+    "a null that a transform leaves out",
+    z
+      .object({ user_id: text, note: text.nullable() })
+      .transform(({ user_id, note }) => ({ userId: user_id, ...(note !== null && { note }) })),
+    { user_id: "1", note: null },
+  ],
+  [
+    "a former name, whose value a transform moves to the missing field",
+    z
+      .object({ email: text.optional(), mail: text })
+      .transform(({ email, mail }) => ({ email: email ?? mail })),
+    { mail: "a" },
+  ],
+  [
+    "a field that moves to a missing field of another",
+    z
+      .object({ user: user.extend({ name: text.optional() }), name: text })
+      .transform((each) => ({ user: { name: each.name, ...each.user } })),
+    { user: { id: "1" }, name: "a" },
+  ],
+  [
+    "a zero that becomes undefined under another name, beside a missing field",
+    z
+      .object({ size: z.number(), note: text.optional() })
+      .transform(({ size, ...rest }) => ({ ...rest, count: size || undefined })),
+    { size: 0 },
+  ],
+  [
+    "a field that a preprocess converts to a declared one",
+    z.preprocess(({ euros }: Parsed) => ({ cents: euros * 100 }), z.object({ cents: z.number() })),
+    { euros: 2 },
+  ],
+  [
+    "an old version that a union converts to the new one",
+    z.union([
+      z.object({ cents: z.number() }),
+      z.object({ euros: z.number() }).transform(({ euros }) => ({ cents: euros * 100 })),
+    ]),
+    { euros: 2 },
   ],
   ["a masked value, as it was given", account.transform((each) => ({ ...each, passwordHash: "*" })), row],
   ["the only value of an object, if it is unwrapped", user.transform(({ id }) => id), { id: "1" }],
