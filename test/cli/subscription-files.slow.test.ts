@@ -474,6 +474,18 @@ test("a dry run with a token that may only read compares what it can, and names 
   );
 });
 
+test("a filter's list is no drift for a token that may only read, and an export keeps it", async () => {
+  const file = fileOf("lists", "jobs: {pull: {}, filter: 'type IN (a, b)'}");
+  await apply(file);
+  const asReader = { WEIR_TOKEN: await fixture.weir.token({ scope: "subscriptions.read" }) };
+  expect((await apply(file, asReader, "--dry-run")).stdout).toContain("No difference");
+  await weir("export FILE");
+  expect(readFileSync(FILE, "utf8")).toContain("type IN (a, b)");
+  expect((await apply(file.replace("b)", "c)"), asReader, "--dry-run")).stdout).toContain("+ filter");
+  await weir("export FILE");
+  expect(readFileSync(FILE, "utf8")).toContain("(type = a OR type = b)");
+});
+
 test("--prune keeps the endpoints that a tenant made, unless that tenant runs it", async () => {
   const { tenants } = createWeirClient({ baseUrl: fixture.weir.baseUrl, token });
   const asTenant = { WEIR_TOKEN: (await tenants.createTenantToken({ parent: "tenants/own" })).secret };

@@ -5,6 +5,7 @@ import { type Change, type Wanted } from "./change.ts";
 import {
   formatPath,
   includesPath,
+  isSameFilter,
   type Path,
   SECRET_URL,
   type Setting,
@@ -72,7 +73,7 @@ function compare(
   }
   const isPartlyKnown = stored.isSecret || given.isSecret || includesPath(shortened, stored.path);
   if (isPartlyKnown) return standInFor(stored) === standInFor(given) ? undefined : false;
-  return isDeepStrictEqual(stored.value, given.value);
+  return isDeepStrictEqual(stored.value, given.value) || isSameFilter(given, stored);
 }
 
 /** Leaves out the secrets as a response does, so that a plan can print the result. */

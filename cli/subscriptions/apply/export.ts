@@ -20,6 +20,7 @@ import {
   hasSigningSecret,
   hasToken,
   includesPath,
+  isSameFilter,
   type Path,
   SECRET_URL,
   setAt,
@@ -112,8 +113,11 @@ function toMembers(
     );
   const members: JsonObject = {};
   const shortened = shortenedPathsOf(subscription);
+  const inFile = entry && settingsOf(entry.subscription);
   for (const [key, setting] of settingsOf(subscription)) {
-    const { path, value, isSecret } = setting;
+    const { path, isSecret } = setting;
+    const written = inFile?.get(key);
+    const { value } = written !== undefined && isSameFilter(written, setting) ? written : setting;
     const needsVariable = isSecret || hasToken(setting) || includesPath(shortened, path);
     const env = entry?.variables.get(key) ?? (needsVariable ? nameVariable(path) : undefined);
     setAt(members, path, env === undefined ? value : { env });

@@ -10,6 +10,7 @@ import {
 import { DurationSchema } from "@bufbuild/protobuf/wkt";
 
 import { urlHasToken } from "../../../lib/frontend/deliveries/urls.ts";
+import { expandLists } from "../../../lib/frontend/search/filter-text.ts";
 import { field_behavior, FieldBehavior, stored_with } from "../../../sdk/gen/weir/v1/options_pb.ts";
 import {
   Signature,
@@ -121,6 +122,11 @@ export function settingsOf(subscription: Subscription): Map<string, Setting> {
   addAll(SubscriptionSchema, toProtoJson(subscription), []);
   if (isUrlShortened) settings.delete(formatPath(SECRET_URL));
   return settings;
+}
+
+/** Whether a setting is a filter that Weir would save as the stored one, with OR in place of its lists. */
+export function isSameFilter(given: Setting, stored: Setting): boolean {
+  return given.field.name === "filter" && expandLists(given.value as string) === stored.value;
 }
 
 /** The URLs of which Weir has returned only the origin, because the token may not change subscriptions. */
