@@ -142,7 +142,7 @@ test.each([
 ])("the filter %s cannot select elements, so it is refused with or without a sum", (filter, advice) => {
   for (const request of [REVENUE, { groupBy: [SKU] }, { sum: CENTS }]) {
     expect(refusalOf(filter, request)).toContain(advice);
-    expect(refusalOf(filter, request)).not.toContain("weir stats");
+    expect(refusalOf(filter, request)).not.toContain("--by");
   }
 });
 
@@ -161,32 +161,14 @@ test.each<[string, AggregateRequest, string]>([
   expect(refusalOf(filter, request)).toContain(advice);
 });
 
-test.each<[string, AggregateRequest, string]>([
-  [`${SKU} = cola`, { sum: CENTS }, `'${SKU} = "cola"' --by '${SKU}' --sum '${CENTS}'`],
-  [`${SKU} = "it's"`, { distinct: CENTS }, String.raw`"it'\''s"' --by '${SKU}' --distinct '${CENTS}'`],
-  [`${SKU} = ${"x".repeat(400)}`, { sum: CENTS }, `weir stats FILTER --by '${SKU}' --sum '${CENTS}'`],
-  [`${CENTS} < 0`, { sum: CENTS }, `< 0' --by 'data.lines[*]' --sum '${CENTS}'`],
-  [`${CENTS} < 0 ${SKU} IN (a, b)`, { sum: CENTS }, `' --by '${SKU}' --sum '${CENTS}'`],
-  [`${SKU} = a`, { groupBy: ["day"], avg: CENTS }, `--by day --by '${SKU}' --avg '${CENTS}' --time-zone UTC`],
-  [
-    `${SKU} = a`,
-    {
-      groupBy: ["day"],
-      timeZone: "Asia/Tokyo",
-      percentileOf: CENTS,
-      percentiles: [90, 99.9],
-      orderBy: "p90 desc",
-      limit: 5,
-    },
-    `--percentile-of '${CENTS}' --percentiles '90,99.9' --order-by 'p90 desc' --limit 5 --time-zone 'Asia/Tokyo'`,
-  ],
-  [
-    `${SKU} = a`,
-    { sum: CENTS, percentileOf: "data.total", percentiles: [90], orderBy: "p90" },
-    `"a"' --by '${SKU}' --sum '${CENTS}'`,
-  ],
-])("the filter %s is refused for %j, with a call that answers it", (filter, request, end) => {
-  expect(refusalOf(filter, request)?.slice(-end.length)).toBe(end);
+test.each([
+  [`${SKU} = cola`, SKU],
+  [`${CENTS} < 0`, "data.lines[*]"],
+  [`${CENTS} < 0 ${SKU} IN (a, b)`, SKU],
+])("the filter %s is refused for a sum, with the advice to add only the grouping %s", (filter, grouping) => {
+  // A whole command would have a fixed time in place of the caller's --since now-7d.
+  const end = `On the command line, add --by '${grouping}'.`;
+  expect(refusalOf(filter, { sum: CENTS })?.slice(-end.length)).toBe(end);
 });
 
 test.each<[string, AggregateRequest]>([

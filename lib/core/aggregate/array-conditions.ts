@@ -16,7 +16,6 @@ import {
   statisticsOf,
 } from "./arrays.ts";
 import { MAX_GROUPINGS } from "./limits.ts";
-import { DEFAULT_PERCENTILES, percentileName } from "./names.ts";
 import { type AggregatePlan, type Grouping } from "./plan.ts";
 
 // What a filter's conditions with `[*]` mean to an aggregation. A filter selects whole events, and only a grouping tells an
@@ -151,8 +150,7 @@ function adviseGrouping(plan: AggregatePlan, filter: Filter, tested: DataField):
   const sentences = [`${change} ${shortNameOf(added)}. The totals then cover only the matching elements.`];
   if (plan.latest || isInside.includes(false))
     sentences.push(`Ask for anything outside ${elements} in a separate call.`);
-  const call = hasRoom ? printCall(filter, { ...plan, groupings: [...plan.groupings, added] }) : undefined;
-  if (call !== undefined) sentences.push(`On the command line, that is: ${call}`);
+  if (hasRoom) sentences.push(`On the command line, add --by ${shellQuote(shortNameOf(added))}.`);
   return sentences.join(" ");
 }
 
@@ -163,46 +161,6 @@ function groupingFor(filter: Filter, array: readonly Segment[]): DataField {
     if (first.kind === "compare" && first.op === "=" && first.field.kind === "data") return first.field;
   }
   return { kind: "data", path: array };
-}
-
-/** gRPC sends an error's message in trailers, whose size its clients limit. */
-const MAX_CALL_LENGTH = 400;
-
-/** The command for a plan that groups by elements, without what is outside them. Undefined if it is too long. */
-function printCall(filter: Filter, plan: AggregatePlan): string | undefined {
-  const options = optionsOf(plan)
-    .map(([name, value]) => `--${name} ${forShell(value)}`)
-    .join(" ");
-  const calls = [`weir stats ${forShell(printFilter(filter))} ${options}`, `weir stats FILTER ${options}`];
-  return calls.find(({ length }) => length <= MAX_CALL_LENGTH);
-}
-
-type Option = readonly [name: string, value: string];
-
-function optionsOf(plan: AggregatePlan): readonly Option[] {
-  const { groupings, percentiles, order, limit, timeZone } = plan;
-  const array = groupedArrayOf(groupings)!;
-  const statistics = statisticsOf(plan).filter(({ field }) => isWithin(field, array));
-  const computed = new Set(statistics.map(({ option }) => option));
-  const options = groupings.map((grouping): Option => ["by", nameOf(grouping)]);
-  for (const { option, field } of statistics) options.push([option.replace("_", "-"), nameOf(field)]);
-  if (computed.has("percentile_of") && percentiles!.ranks !== DEFAULT_PERCENTILES)
-    options.push(["percentiles", percentiles!.ranks.join(",")]);
-  if (order !== undefined) {
-    const { by, isDescending } = order;
-    const name = typeof by === "string" ? by : percentileName(by.rank);
-    const isKept =
-      by === "key" || by === "count" || computed.has(typeof by === "string" ? by : "percentile_of");
-    if (isKept) options.push(["order-by", isDescending ? `${name} desc` : name]);
-  }
-  if (limit !== undefined) options.push(["limit", String(limit)]);
-  // The command's default is the local time zone, so UTC must be named too.
-  if (groupings.some(({ kind }) => kind === "period")) options.push(["time-zone", timeZone]);
-  return options;
-}
-
-function forShell(text: string): string {
-  return /^[\w.]+$/.test(text) ? text : shellQuote(text);
 }
 
 function shortNameOf(field: Grouping): string {

@@ -147,11 +147,11 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
         expect(await idsOf(`${filter} ${group.filter!}`)).toHaveLength(group.count);
     });
 
-    test("the command refuses to sum all the lines of one product's orders, and shows a call for that product", async () => {
-      const { code, stderr } = await run("data.lines[*].sku = cola", "--sum", "data.lines[*].cents");
+    test("the command refuses to sum all the lines of one product's orders, and says what to add for that product", async () => {
+      const args = ["data.lines[*].sku = cola", "--sum", "data.lines[*].cents"];
+      const { code, stderr } = await run(...args);
       expect(code).toBe(2);
-      const shown = /weir stats '(.+)' --by '(.+)' --sum '(.+)'/.exec(stderr)!;
-      const { stdout } = await run(shown[1]!, "--by", shown[2]!, "--sum", shown[3]!);
+      const { stdout } = await run(...args, "--by", /add --by '(.+)'/.exec(stderr)![1]!);
       expect(stdout).toMatch(/^cola +2 +250$/m);
       expect(stdout).not.toMatch(/chips|750/);
     });
