@@ -84,7 +84,9 @@ function reportTimeAsText(scanner: Scanner, { position, field, op, value }: Cond
   const text = plainText(value);
   const isRelative = !value.isQuoted && RELATIVE_TIME.test(text);
   if (!isRelative && parseTimestamp(text) === undefined) return false;
-  scanner.report(position, "This would compare times as text, which can put them in the wrong order.", {
+  const description =
+    "This would compare times as text, which can put them in the wrong order. If the field has only dates, or times without an offset, write the value in that form too, because timestamp() does not read those.";
+  scanner.report(position, description, {
     suggestion: `timestamp(${printedField(field)}) ${op} ${isRelative ? text : `"${text}"`}`,
   });
   return true;
