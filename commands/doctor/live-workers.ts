@@ -1,6 +1,7 @@
 import { findSilence } from "#postgres/consumers/silence.ts";
 import { findRunningProcesses } from "#postgres/db/version-gate.ts";
 import { openDoctorPool } from "#postgres/diagnose.ts";
+import { isCopy } from "#postgres/restores/copies.ts";
 import { findStartOfHold } from "#postgres/restores/hold.ts";
 import { compareSchema } from "#postgres/schema/migrate.ts";
 import { type Config } from "#runtime/config.ts";
@@ -24,7 +25,8 @@ export async function checkLiveWorkers({
   if (!silence.ownsPartition && (await findRunningProcesses(db.pool)).length === 0) return [];
   // An upgrade and a restore both have a step at which no worker should run yet.
   const { pending } = await compareSchema({ probes: db.pool });
-  const isExpected = pending.length > 0 || (await findStartOfHold(db.pool)) !== undefined;
+  const isExpected =
+    pending.length > 0 || (await isCopy(db.pool)) || (await findStartOfHold(db.pool)) !== undefined;
   return [
     {
       check: "Live workers",

@@ -157,7 +157,7 @@ test("names the setting while the audit log has entries and no retention", async
   expect(limited.stdout).not.toContain("Audit log");
 });
 
-test("says that no worker is alive once the last one is frozen, but passes a first start, a stop and an upgrade", async () => {
+test("says that no worker is alive once the last one is frozen, but passes a first start, a stop, an upgrade and a restore", async () => {
   await using weir = await startWeir({ eventLog: "postgres" });
   const sql = (text: string) => queryOnce(weir.databaseUrl, text);
   const check = () => doctor(weir, "Live workers");
@@ -182,6 +182,9 @@ test("says that no worker is alive once the last one is frozen, but passes a fir
   await sql("update migration.applied set name = name || '~' where name like '0195%'");
   expect(await check()).toMatchObject({ status: "note" });
   await sql("update migration.applied set name = rtrim(name, '~')");
+  await sql("update admin.original set is_copy = true");
+  expect(await check()).toMatchObject({ status: "note" });
+  await sql("update admin.original set is_copy = false");
 
   const replacement = await weir.startWorker();
   const owners =
