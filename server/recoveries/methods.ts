@@ -15,6 +15,7 @@ import {
 import { databaseTime } from "#postgres/db/clock.ts";
 import { orm } from "#postgres/db/orm.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
+import { readHistoryId } from "#postgres/log/history.ts";
 import { readPurgedUntil } from "#postgres/recoveries/purges.ts";
 import {
   cancelRecovery,
@@ -222,7 +223,8 @@ export function createRecoveryMethods(
       const subscription = found(await findSubscription(database, ref, context.signal), ref);
       requireDeliveries(subscription);
       const range = await resolveRange(database, subscription, asked);
-      const planned = { subscription, range, log: persist, cipher: await viewerOf(context) };
+      const historyId = range.mode === "CANCEL" ? await readHistoryId(database.pool, persist.topic) : "";
+      const planned = { subscription, range, log: persist, historyId, cipher: await viewerOf(context) };
       const snapshot =
         request.planToken === ""
           ? await takeSnapshot(subscription, range, isPlan)

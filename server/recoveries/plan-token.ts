@@ -16,6 +16,8 @@ export interface PlannedRequest {
   readonly subscription: SubscriptionRow;
   readonly range: RecoveryRange;
   readonly log: Omit<LogEnds, "offsets">;
+  /** From `readHistoryId`, if the plan has the log's ends. After a restore, those would also cover later events. */
+  readonly historyId: string;
   /** Hides the log's ends from a tenant. */
   readonly cipher: CursorCipher;
 }
@@ -31,7 +33,7 @@ export function encodePlanToken(snapshot: Snapshot, request: PlannedRequest): st
   return request.cipher.encrypt(Buffer.from(`${body} ${checksumOf(body, request)}`).toString("base64url"));
 }
 
-/** @throws ConnectError if the token is malformed, or is that of another request. */
+/** @throws ConnectError if the token is malformed, is that of another request, or may be older than a restore. */
 export function decodePlanToken(token: string, request: PlannedRequest): Snapshot {
   const text = Buffer.from(request.cipher.decrypt(token), "base64url").toString();
   const [, body, time = "", follows, ends = "", checksum] = TOKEN.exec(text) ?? [];
@@ -39,7 +41,7 @@ export function decodePlanToken(token: string, request: PlannedRequest): Snapsho
     throw invalidField(
       "plan_token",
       "INVALID_REQUEST",
-      "The plan was made for another request, or the filter of the subscription has changed since. Make a new plan.",
+      "The plan was made for another request, before the filter of the subscription was changed, or before the database was restarted or restored. Make a new plan.",
     );
   const offsets = Array.from(
     ends.matchAll(/(\d+):(\d+)/g),
@@ -52,7 +54,7 @@ export function decodePlanToken(token: string, request: PlannedRequest): Snapsho
   };
 }
 
-function checksumOf(body: string, { subscription, range, log }: PlannedRequest): string {
+function checksumOf(body: string, { subscription, range, log, historyId }: PlannedRequest): string {
   const { mode, since, until, byFailureTime, filter, selection, undoes } = range;
   const ownFilter = mode === "CANCEL" || undoes ? "" : subscription.filter;
   const numbers = [since, until, undoes].map(String);
@@ -61,6 +63,7 @@ function checksumOf(body: string, { subscription, range, log }: PlannedRequest):
     subscription.uid,
     ownFilter,
     log.topic,
+    historyId,
     mode,
     byFailureTime,
     filter,

@@ -82,6 +82,29 @@ describe("a cancellation with a plan", () => {
     expect(await idsIn(queue, "CANCELLED")).toEqual(["before"]);
   });
 
+  it.each([
+    ["a restore", "update event_log.topic set restored_at = clock_timestamp()"],
+    [
+      "a failover",
+      "create or replace function event_log.current_server() returns text language sql return 'standby'",
+    ],
+  ])("is refused after %s, unless the log is in Kafka and so keeps its offsets", async (_, statement) => {
+    const queue = await fixture.pull();
+    await queue.publish("a");
+    const request = { subscription: queue.name, all: true };
+    const { planToken } = await api().cancelDeliveries(request);
+    await sql(fixture.weir, statement);
+
+    const outcome = await api()
+      .cancelDeliveries({ ...request, planToken })
+      .then(() => "accepted", String);
+    const [log] = await sql(fixture.weir, "select kind from admin.event_log");
+    expect(outcome).toMatch(log!.kind === "kafka" ? "accepted" : "Make a new plan");
+    const fresh = await api().cancelDeliveries(request);
+    await completed(api().cancelDeliveries({ ...request, planToken: fresh.planToken, dryRun: false }));
+    expect(await idsIn(queue, "CANCELLED")).toEqual(["a"]);
+  });
+
   it("reads a relative time as the plan did", async () => {
     const queue = await fixture.pull();
     const time = Date.now() + 3_000;
