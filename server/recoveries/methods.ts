@@ -49,7 +49,7 @@ import { tenantLimitReached } from "../tenants/limiter.ts";
 import { planRecovery } from "./dry-run.ts";
 import { decodePlanToken, encodePlanToken } from "./plan-token.ts";
 import { EARLIEST, readCancel, readRecover, readRecoverSelected, type RecoveryRequest } from "./requests.ts";
-import { resolveRange } from "./undo.ts";
+import { resolveRange, warnOfPartialUndo } from "./undo.ts";
 import { CATCH_UP_GAP, warnOfCancellation, warnOfWaitingRetries } from "./warnings.ts";
 
 type Methods =
@@ -117,6 +117,7 @@ export function createRecoveryMethods(
       endsAt,
       signal,
     });
+    if (!truncated) warnings.unshift(...(await warnOfPartialUndo(database, ref, range, counts.retried)));
     const startedBy = isOperator ? callerOf(context).principal : "";
     return {
       recovery: create(RecoverySchema, {

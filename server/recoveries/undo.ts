@@ -39,3 +39,19 @@ export async function resolveRange(
     `An older version of Weir ran this cancellation, and did not record what it cancelled. To queue all that was cancelled while it ran, run: weir deliveries recover ${formatSubscriptionName(ref.id)} --mode undo-cancel --failed-since ${formatTime(found.startedAt)}${until}`,
   );
 }
+
+/** Says how many deliveries the undo of a whole cancellation leaves out, given that it restores `restored`. */
+export async function warnOfPartialUndo(
+  db: Database,
+  { id: subscription, restriction }: RecoveryRequest["ref"],
+  { undoes, filter }: RecoveryRange,
+  restored: bigint,
+): Promise<string[]> {
+  if (!undoes || filter !== "") return [];
+  const { cancelled = 0n } = (await getRecovery(db, { subscription, id: undoes, restriction })) ?? {};
+  if (cancelled <= restored) return [];
+  const [leftOut, all] = [cancelled - restored, cancelled].map((count) => count.toLocaleString("en-US"));
+  return [
+    `The undo leaves out ${leftOut} of the ${all} cancelled deliveries. Those were retried since, or can no longer be sent, for example because their events were erased or have expired.`,
+  ];
+}

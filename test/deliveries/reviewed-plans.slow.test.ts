@@ -228,10 +228,25 @@ describe("the undo of one cancellation", () => {
 
     const { planToken, recovery: plan } = await api().recoverDeliveries(undoOf(first));
     expect(plan).toMatchObject({ cancellation: first.name, counts: { retried: 3n } });
+    expect(plan!.warnings.join()).toContain("leaves out 1 of the 4 cancelled deliveries");
     const done = await completed(api().recoverDeliveries({ ...undoOf(first), planToken, dryRun: false }));
     expect(done).toMatchObject({ cancellation: first.name, counts: { retried: 3n } });
     expect(await idsIn(queue, "CANCELLED")).toEqual(["again", "before", "by-hand", "second"]);
     expect(await queue.delivery("leased")).toMatchObject({ leased: true, failureReason: "" });
+  });
+
+  it("warns of the deliveries that it cannot restore, even if that is all of them", async () => {
+    const queue = await fixture.pull();
+    await queue.publish("a", "b");
+    const undo = undoOf(
+      await completed(api().cancelDeliveries({ subscription: queue.name, all: true, dryRun: false })),
+    );
+    const warnings = async (filter = "") =>
+      (await api().recoverDeliveries({ ...undo, filter })).recovery!.warnings;
+    expect([await warnings(), await warnings("id = a")]).toEqual([[], []]);
+    // As retention does when their events expire.
+    await sql(fixture.weir, `delete from delivery.delivery where source = '${queue.source}'`);
+    expect(await warnings()).toEqual([expect.stringContaining("leaves out 2 of the 2 cancelled deliveries")]);
   });
 
   it("is refused for anything but a cancellation of the subscription whose steps are on record", async () => {
