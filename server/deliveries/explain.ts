@@ -83,7 +83,7 @@ export async function explain(sources: Sources, { ref, key }: Question): Promise
   const delivery = await findDeliveryOf(database, subscription.key, exact, ref.restriction, signal);
   if (delivery !== undefined) return delivery;
 
-  const mayBePurged = await readPurges(ormRead(database, signal), subscription);
+  const mayBePurged = await readPurges(ormRead(database, signal), subscription, { haveExpired: isKept });
   const [record] = await findUnsuccessful(database, exact, ref, signal);
   // Whether an unsuccessful delivery would be on record. Those records are removed when their event expires,
   // even if a copy is kept.
@@ -95,6 +95,7 @@ export async function explain(sources: Sources, { ref, key }: Question): Promise
     isLater: subscription.createdAt > storedAt,
     isCatchingUp: await isCatchingUpOn(ormRead(database, signal), subscription.key, exact.time),
     isChanged: subscription.updatedAt > storedAt,
+    hasExpired: isKept,
     mayBePurged: mayBePurged({ occurredAt: exact.time, storedAt }),
     unsuccessful: record?.outcome ?? (isRecorded ? "NONE" : undefined),
   };

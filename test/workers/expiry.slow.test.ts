@@ -7,6 +7,7 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { runInProcess } from "../support/cli/command.ts";
 import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
+import { PULL } from "../support/deliveries/subscriber.ts";
 import { rejectionOf } from "../support/server/clients.ts";
 import { sql } from "../support/server/poison.ts";
 import { sketch, toMessage } from "../support/server/events.ts";
@@ -24,6 +25,14 @@ test("with a retention of one day, old events expire and stay accounted for, and
   const cli = async (...args: string[]) => runInProcess([...args, "--url", weir.baseUrl, "--token", token]);
   const hook = await fixture.webhook({ url: receiver.url });
   const nameOf = (id: string): string => `events/${encodeURIComponent(hook.source)}:${id}`;
+  const subscribeToFailed = async (subscriptionId: string): Promise<string> => {
+    const subscription = { ...PULL, filter: `source = "${hook.source}" id = failed` };
+    return (await clients.subscriptions.createSubscription({ subscriptionId, subscription })).subscription!
+      .name;
+  };
+  const explain = (subscription: string) =>
+    clients.deliveries.explainDelivery({ subscription, event: nameOf("failed") });
+  const twin = await subscribeToFailed("twin");
   const now = Date.now();
   async function publish(id: string, daysAgo: number) {
     const time = new Date(now - daysAgo * 86_400_000).toISOString();
@@ -38,6 +47,8 @@ test("with a retention of one day, old events expire and stay accounted for, and
   receiver.respond = () => 400;
   await publish("failed", 70);
   const failed = await hook.until("failed", "FAILED");
+  const { delivery: cancelled } = await explain(twin);
+  await clients.deliveries.cancelDelivery({ name: cancelled!.name });
 
   await weir.startWorker({ ...RETENTION, WEIR_WORKER_ROLES: "maintain" });
   await expect.poll(async () => (await hook.deliveries()).length, soon).toBe(2);
@@ -73,6 +84,10 @@ test("with a retention of one day, old events expire and stay accounted for, and
     "delivery",
   ]);
   expect(stations[1]!.station.value).toMatchObject({ held: true });
+  expect((await explain(twin)).message).toMatch(/probably had a delivery.* no recovery can send it/);
+  expect((await explain(await subscribeToFailed("later"))).message).toMatch(
+    /was created after the event.* no recovery can send it/,
+  );
   const eventType = { name: `eventTypes/${failed.eventType}`, public: true };
   await clients.eventTypes.updateEventType({ eventType, updateMask: { paths: ["public"] } });
   const [own, other] = [await createTenantClients(weir, "acme"), await createTenantClients(weir, "other")];

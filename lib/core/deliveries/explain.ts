@@ -40,6 +40,8 @@ export interface Circumstances {
   readonly isCatchingUp?: boolean;
   /** It was changed after the event was stored. */
   readonly isChanged: boolean;
+  /** The event has expired, and its copy is kept only for the deliveries of other subscriptions. */
+  readonly hasExpired?: boolean;
   /** Retention may have removed a delivery of the event. */
   readonly mayBePurged: boolean;
   /** How a removed delivery ended that did not succeed. "NONE" if there was no such delivery, and absent if that is unknown. */
@@ -53,6 +55,7 @@ export const ERASED: Explanation = {
 };
 
 const BACKFILL = "A recovery of missing deliveries would send it.";
+const TOO_LATE = "The event has expired, so no recovery can send it.";
 
 /**
  * Says why a stored event has no delivery for a subscription. It repeats the decision of the fan-out, with today's
@@ -70,17 +73,22 @@ export function explainNoDelivery(
   const { reason, message } =
     unsuccessful === "NONE"
       ? withHistory(exclusion, circumstances)
-      : explainUnsuccessful(unsuccessful, exclusion);
+      : explainUnsuccessful(unsuccessful, exclusion, circumstances);
   return { reason, message: `${message} This is judged by today's settings.` };
 }
 
-function explainUnsuccessful(outcome: Outcome, exclusion: Explanation | undefined): Explanation {
+function explainUnsuccessful(
+  outcome: Outcome,
+  exclusion: Explanation | undefined,
+  { hasExpired }: Circumstances,
+): Explanation {
   const ending = {
     FAILED: `failed (${outcome})`,
     CANCELLED: `was cancelled (${outcome})`,
     COALESCED: "was replaced by that of a later event",
   }[OUTCOME_STATES[outcome]];
-  const outlook = exclusion === undefined ? BACKFILL : `A recovery would not send it. ${exclusion.message}`;
+  const remedy = hasExpired ? TOO_LATE : BACKFILL;
+  const outlook = exclusion === undefined ? remedy : `A recovery would not send it. ${exclusion.message}`;
   return {
     reason: exclusion === ERASED ? "EVENT_ERASED" : "DELIVERY_REMOVED",
     message: `The event's last delivery ${ending}, and retention has removed the details. ${outlook}`,
@@ -89,12 +97,13 @@ function explainUnsuccessful(outcome: Outcome, exclusion: Explanation | undefine
 
 function withHistory(
   exclusion: Explanation | undefined,
-  { visibility, isLater, isCatchingUp, isChanged, mayBePurged, unsuccessful }: Circumstances,
+  { visibility, isLater, isCatchingUp, isChanged, hasExpired, mayBePurged, unsuccessful }: Circumstances,
 ): Explanation {
   // Even a later subscription can have had a delivery, from a backfill. So being later is the reason only if
   // retention cannot have removed one.
   if (isLater && !mayBePurged) {
-    const remedy = isCatchingUp ? "It is catching up from its start time, and will get the event." : BACKFILL;
+    let remedy = isCatchingUp ? "It is catching up from its start time, and will get the event." : BACKFILL;
+    if (hasExpired) remedy = TOO_LATE;
     const outlook =
       exclusion === undefined ? remedy : `A recovery would not send it either. ${exclusion.message}`;
     return {
@@ -111,12 +120,11 @@ function withHistory(
       message: `The event matches. ${verdict}: retention has removed the deliveries of that time, but any other outcome would be on record.`,
     };
   }
-  if (mayBePurged)
-    return {
-      reason: "DELIVERY_REMOVED",
-      message:
-        "The event matches, and probably had a delivery, but retention has removed the records of that time.",
-    };
+  if (mayBePurged) {
+    const fact =
+      "The event matches, and probably had a delivery, but retention has removed the records of that time.";
+    return { reason: "DELIVERY_REMOVED", message: hasExpired ? `${fact} ${TOO_LATE}` : fact };
+  }
   const causes = [
     ...(isChanged ? ["the filter was different"] : []),
     ...(visibility.tenant === undefined ? [] : ["its type was private"]),

@@ -1,4 +1,5 @@
 import { and, eq, gt } from "../db/drizzle.ts";
+import { INFINITE_MICROS } from "../db/encoding/columns.ts";
 import { type Orm } from "../db/orm.ts";
 import { queues } from "../schema/tables/deliveries.ts";
 import { recoveries } from "../schema/tables/recoveries.ts";
@@ -18,12 +19,15 @@ export async function readPurgedUntil(reader: Pick<Orm, "select">, key: number):
  * Returns a test of whether an event may have had a delivery that retention has removed. An event older than the
  * subscription can only have had one from an earlier backfill. Call it after looking for the delivery, so that a purge in
  * between is seen.
+ *
+ * @param haveExpired the events have expired, which removes their finished deliveries however young those are.
  */
 export async function readPurges(
   reader: Pick<Orm, "select" | "selectDistinct">,
   { key, createdAt }: SubscriptionRow,
+  { haveExpired = false } = {},
 ): Promise<(event: { readonly occurredAt: bigint; readonly storedAt: bigint }) => boolean> {
-  const purgedUntil = await readPurgedUntil(reader, key);
+  const purgedUntil = haveExpired ? INFINITE_MICROS : await readPurgedUntil(reader, key);
   if (purgedUntil === null) return () => false;
   const backfills = await reader
     .selectDistinct({ since: recoveries.since, until: recoveries.until })
