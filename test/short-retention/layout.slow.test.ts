@@ -219,6 +219,21 @@ test("status counts the events that stay after an item was narrowed, and says wh
   ]);
 });
 
+test("status says that the days of a source that is no longer listed go with their table partition", async () => {
+  const db = await openTestDatabase();
+  await maintain(db, RULE, noonOf(10));
+  await append(db, { id: "api", source: "/api", time: noonOf(10) });
+  const rule = { age: { months: 0, days: 5 }, drop: true };
+  await maintain(db, rule, noonOf(10));
+  const store = { short: { measureDays: () => measureShortDays(db) }, measurePeriods: async () => [] };
+  const plan = await createMeasurePlan(db, store, createEventStore(db))(new AbortController().signal);
+  const { before } = plan!.periods[0]!;
+  await maintain(db, rule, before + 4.5 * DAY_MS);
+  expect((await storedEvents(db)).size).toBe(1);
+  await maintain(db, rule, before + 5.5 * DAY_MS);
+  expect((await storedEvents(db)).size).toBe(0);
+});
+
 test("a new day table takes its rows from the late table, unless they are many", async () => {
   const db = await openTestDatabase();
   const rule = shortRule(5, "/api");

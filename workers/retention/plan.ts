@@ -2,7 +2,7 @@ import { countAffected } from "#core/retention/affected.ts";
 import { filterOfException, type KeptLonger, listExceptions } from "#core/retention/exceptions.ts";
 import { expiryOf, type RetentionLayout } from "#core/retention/expiry.ts";
 import { type RetentionPlan } from "#core/store/forecast.ts";
-import { type StoreMaintenance } from "#core/store/maintenance.ts";
+import { type ShortMaintenance, type StoreMaintenance } from "#core/store/maintenance.ts";
 import { periodOfSize } from "#core/store/periods.ts";
 import { type EventSearch } from "#core/store/search.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -19,7 +19,9 @@ const PAUSE_FACTOR = 100;
 /** See {@link MeasurePlan}. */
 export function createMeasurePlan(
   db: Database,
-  store: Partial<Pick<StoreMaintenance<Tx>, "short" | "measurePeriods">>,
+  store: Pick<StoreMaintenance<Tx>, "measurePeriods"> & {
+    readonly short?: Pick<ShortMaintenance<Tx>, "measureDays">;
+  },
   events: Pick<EventSearch, "count">,
 ): MeasurePlan {
   let last:
@@ -46,8 +48,11 @@ export function createMeasurePlan(
     );
     const plan = { ...rule, periods: [], shortPeriods, keptLonger: await recount(layout, signal) };
     if (rule.age === undefined || store.measurePeriods === undefined) return plan;
-    // The days of a source that has lost its short retention go with their month.
-    const leftOver = long.map(({ from, bytes }) => ({ ...periodOfSize(from, "month"), bytes }));
+    // The days of a source that has lost its short retention go with their table partition, whose bounds the part has.
+    const leftOver = long.map(({ pattern, from: day, bytes }) => {
+      const { from, before } = expiryOf(layout, pattern, day).part ?? periodOfSize(day, "month");
+      return { from, before, bytes };
+    });
     const periods = [...(await store.measurePeriods()), ...leftOver];
     return { ...plan, periods: periods.toSorted((a, b) => a.before - b.before) };
   };
