@@ -1,7 +1,9 @@
-import { beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, onTestFinished, test } from "vitest";
 
+import { KEEP_FOREVER } from "#core/retention/rule.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { confirmRule } from "#postgres/retention/confirmed-rule.ts";
 import { insertShortPart } from "#postgres/retention/short-parts.ts";
 import { recordSize } from "#postgres/retention/sizes.ts";
 import { loadConfig } from "#runtime/config.ts";
@@ -69,6 +71,21 @@ test("says when how much space will return, and that detaching returns none", as
   await record(false);
   expect(await details()).toEqual([expect.stringContaining("frees no space")]);
   expect((await details(1))[0]).toMatch(/or drop any detached partitions and set WEIR_RETENTION_DROP=true/);
+});
+
+test("follows a newly confirmed retention before a worker has measured again", async () => {
+  onTestFinished(async () => void (await suite.db.pool.query("delete from admin.confirmed_retention")));
+  const day = { from: Date.UTC(2200, 0, 1), before: Date.UTC(2200, 0, 2), bytes: GIB };
+  const measured = { periods: [day], shortPeriods: [{ ...day, pattern: "/api" }] };
+  const rule = { age: { months: 13, days: 0 }, drop: true, short: { days: 7, sources: ["/api"] } };
+  await recordSize(suite.db, 1n, { capacity: undefined, retention: { ...rule, ...measured } });
+
+  await confirmRule(suite.db, { ...rule, age: { months: 4, days: 0 }, short: { ...rule.short, days: 2 } });
+  expect(await details()).toEqual([expect.stringMatching(/GiB on 2200-01-04 .*GiB on 2200-05-02 /)]);
+  await confirmRule(suite.db, { drop: false, short: { days: 2, sources: ["/other"] } });
+  expect((await details()).join()).not.toContain("will delete");
+  await confirmRule(suite.db, KEEP_FOREVER);
+  expect(await details()).toEqual([]);
 });
 
 test("without a capacity or a retention, the doctor says that events are kept forever, and how fast they grow", async () => {

@@ -1,7 +1,9 @@
+import { type RetentionRule, shortDaysOf } from "#core/retention/rule.ts";
 import { dailyGrowth, type DailySize, type RetentionPlan } from "#core/store/forecast.ts";
 
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
+import { readConfirmedRule } from "./confirmed-rule.ts";
 
 /** The settings of a worker with the maintain role, which a server may not have. */
 export interface SizeLimits {
@@ -38,12 +40,35 @@ interface Row extends DailySize {
   readonly retention: RetentionPlan | null;
 }
 
-/** Reads the latest settings and the growth. All are undefined if no worker has recorded a size for over a week. */
+/**
+ * Reads the latest settings and the growth. All are undefined if no worker has recorded a size for over a week. The plan has the
+ * rule that is confirmed now, even if the sizes were measured under an earlier one.
+ */
 export async function readSizeTrend(db: Database, signal?: AbortSignal): Promise<SizeTrend> {
   const text = `select bytes::float8, lowest_bytes::float8 as "lowestBytes", capacity::float8, retention
     from admin.database_size where ${IS_RECENT} order by day`;
   const days = await read<Row>(db, { text }, signal);
-  const [capacity, retention] = [days.at(-1)?.capacity ?? undefined, days.at(-1)?.retention ?? undefined];
-  // The last day is not complete.
-  return { capacity, retention, bytesPerDay: dailyGrowth(days.slice(0, -1), retention) };
+  const measured = days.at(-1)?.retention ?? undefined;
+  const confirmed = measured && (await readConfirmedRule(db));
+  return {
+    capacity: days.at(-1)?.capacity ?? undefined,
+    retention: confirmed ? withRule(measured, confirmed.rule) : measured,
+    // The last day is not complete.
+    bytesPerDay: dailyGrowth(days.slice(0, -1), measured),
+  };
+}
+
+function withRule(
+  { periods, shortPeriods = [], keptLonger = [] }: RetentionPlan,
+  rule: RetentionRule,
+): RetentionPlan | undefined {
+  if (rule.age === undefined && rule.short === undefined) return undefined;
+  const isListed = ({ pattern }: { readonly pattern: string }): boolean =>
+    shortDaysOf(rule, pattern) !== undefined;
+  return {
+    ...rule,
+    periods,
+    shortPeriods: shortPeriods.filter(isListed),
+    keptLonger: keptLonger.filter(isListed),
+  };
 }
