@@ -8,7 +8,7 @@ import { acknowledgeIndexLosses } from "#event-store/index.ts";
 import { type Cluster, type Request } from "#event-store/opensearch/cluster.ts";
 import { findIndexProblem } from "#event-store/opensearch/diagnose.ts";
 import { createOpenSearchMaintenance, createOpenSearchStore } from "#event-store/opensearch/index.ts";
-import { readAliases } from "#event-store/opensearch/indices.ts";
+import { createAliasedIndex, readAliases } from "#event-store/opensearch/indices.ts";
 import { indexDefinition } from "#event-store/opensearch/mapping.ts";
 import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -115,6 +115,25 @@ describe("a loss", () => {
     ]);
     await setUpOpenSearch(suite.cluster, suite.db, silentLogger, { acceptLoss: true });
     expect(await check()).toEqual({ [name]: 3 });
+  });
+});
+
+describe("an expired index that a snapshot has brought back", () => {
+  const { suite, store, commit, send, refresh } = useStore();
+
+  test("counts as detached while another index has its days, so that erasures report it", async () => {
+    const time = daysAgo(200);
+    await commit(newLog(time)());
+    const day = time.toISOString().slice(0, 10).replaceAll("-", ".");
+    const name = `${suite.cluster.config.indexPrefix}-events-${day}-${day}`;
+    await createAliasedIndex(suite.cluster, suite.db, { name, pattern: null });
+    // Every new index is empty and unlisted for a moment.
+    expect((await store().usage()).detached.count).toBe(0);
+
+    await send("POST", `/${name}/_doc`, {});
+    await refresh();
+    await setUpOpenSearch(suite.cluster, suite.db, silentLogger);
+    expect((await store().usage()).detached.count).toBe(1);
   });
 });
 

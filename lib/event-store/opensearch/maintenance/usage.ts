@@ -55,9 +55,15 @@ export async function readUsage(reader: Reader, signal?: AbortSignal): Promise<S
     const [oldest] = await listHits({ ...view, indices }, [{ query: ALL, size: 1, order: ORDERS.time }]);
     if ((oldestTime = oldest?.occurredAt) !== undefined) break;
   }
-  const { kept = [], detached = [] } = Object.groupBy(
-    await readSizes(reader.cluster, signal),
-    ({ hasAlias }) => (hasAlias ? "kept" : "detached"),
+  const all = await readSizes(reader.cluster, signal);
+  const aliases = await readAliases(reader.cluster);
+  // Workers may be adding and removing indices meanwhile. A new one is empty until it is listed.
+  const listed = new Set(
+    [...view.indices, ...(await listIndices(reader.db))].map(({ name }) => aliases.get(name)),
+  );
+  // A snapshot can bring back an index with its alias, which cannot be listed while another index has some of its days.
+  const { kept = [], detached = [] } = Object.groupBy(all, ({ index, hasAlias, events }) =>
+    hasAlias && (events === 0 || listed.has(index)) ? "kept" : "detached",
   );
   const sum = (sizes: readonly IndexSize[], field: "bytes" | "events"): number =>
     sizes.reduce((total, size) => total + size[field], 0);
