@@ -59,6 +59,8 @@ export interface WorkerContext extends WorkerProcess {
   readonly readRetention: ReadRetention;
   /** Absent if PostgreSQL keeps the events. */
   readonly clusterHealth?: StoreProvider["clusterHealth"];
+  /** Absent if PostgreSQL keeps the events. */
+  readonly checkForLosses?: StoreProvider["checkForLosses"];
   readonly eventLog: EventLog;
   /** The shared producer, created on first use. */
   readonly producer: () => Producer;
@@ -97,11 +99,16 @@ async function openStore(
   { config, log, telemetry, resources }: WorkerProcess,
   db: Database,
   storingDb: Database,
-): Promise<Pick<WorkerContext, "store" | "storing" | "maintenance" | "readRetention" | "clusterHealth">> {
+): Promise<
+  Pick<
+    WorkerContext,
+    "store" | "storing" | "maintenance" | "readRetention" | "clusterHealth" | "checkForLosses"
+  >
+> {
   // Storing must not wait for the rule in force. It uses the period only to size a partition or an index that is missing.
   const retention = config.maintenance.retention.age;
   const readRetention: ReadRetention = () => readRuleInForce(db, config.maintenance.retention);
-  const { storeOn, createMaintenance, clusterHealth } = resources.use(
+  const { storeOn, createMaintenance, clusterHealth, checkForLosses } = resources.use(
     await openStoreProvider(config.opensearch.cluster),
   );
   const maintenance = createMaintenance({
@@ -117,5 +124,5 @@ async function openStore(
   });
   const options = { retention, facetExtensions: config.facets.extensions };
   const storing = { db: storingDb, store: storeOn(storingDb, options) };
-  return { store: storeOn(db, options), storing, maintenance, readRetention, clusterHealth };
+  return { store: storeOn(db, options), storing, maintenance, readRetention, clusterHealth, checkForLosses };
 }

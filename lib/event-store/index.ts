@@ -2,6 +2,7 @@ import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type EventStore } from "#core/store/store.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
+import { type Logger } from "#runtime/log.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { openCluster } from "./opensearch/cluster.ts";
@@ -9,6 +10,7 @@ import { findIndexProblem, type IndexProblem } from "./opensearch/diagnose.ts";
 import { compareAllGroups, type GroupComparison } from "./opensearch/groups/compare.ts";
 import { type ClusterHealth, readHealth } from "./opensearch/health.ts";
 import { createOpenSearchMaintenance, createOpenSearchStore } from "./opensearch/index.ts";
+import { checkForLosses } from "./opensearch/maintenance/losses.ts";
 import { createEventStore, createStoreMaintenance } from "./postgres/index.ts";
 
 export {
@@ -19,7 +21,7 @@ export {
 export { describeUnerasedCopy } from "./opensearch/catalog/move.ts";
 export { discardGroups, type GroupProgress, readGroupProgress } from "./opensearch/groups/state.ts";
 export { type ClusterHealth } from "./opensearch/health.ts";
-export { describeIndexLosses } from "./opensearch/maintenance/losses.ts";
+export { countMissing, describeIndexLosses, describeLostEvents } from "./opensearch/maintenance/losses.ts";
 export { SEARCH_SETTINGS } from "./postgres/index.ts";
 
 type MaintenanceOptions = Parameters<typeof createStoreMaintenance>[0];
@@ -38,6 +40,8 @@ export interface StoreProvider extends AsyncDisposable {
   readonly findIndexProblem?: (db: Database) => Promise<IndexProblem | undefined>;
   /** Absent if PostgreSQL keeps the events. See {@link compareAllGroups}. */
   readonly compareGroups?: (db: Database, signal: AbortSignal) => Promise<GroupComparison>;
+  /** Absent if PostgreSQL keeps the events. See {@link checkForLosses}. */
+  readonly checkForLosses?: (db: Database, log: Logger, signal: AbortSignal) => Promise<void>;
 }
 
 /** Chooses OpenSearch if it is configured, and otherwise PostgreSQL. Neither needs to be available yet. */
@@ -56,6 +60,7 @@ export async function openStoreProvider(opensearch: OpenSearchConfig | undefined
     clusterHealth: () => readHealth(cluster),
     findIndexProblem: (db) => findIndexProblem(cluster, db),
     compareGroups: (db, signal) => compareAllGroups(cluster, db, signal),
+    checkForLosses: (...rest) => checkForLosses(cluster, ...rest),
     [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose](),
   };
 }

@@ -19,6 +19,7 @@ import { type Continuation } from "#core/store/search.ts";
 import { type FullKey } from "#core/store/writer.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { confirmedRanges } from "#event-log/confirmed-ranges.ts";
+import { describeLostEvents, listIndexLosses } from "#event-store/index.ts";
 import { matchKeptEvents } from "#postgres/erasures/kept-events.ts";
 import { countNotStored } from "#postgres/erasures/storing.ts";
 import {
@@ -34,6 +35,8 @@ import { PAGE_SIZE, type PlanContext, toCountError } from "./plan.ts";
 
 const STORING_WAIT_MS = 10_000;
 const POLL_MS = 200;
+const OR_CANCEL =
+  "Or allow the erasure to cancel deliveries for good, with --cancel-deliveries (cancel_deliveries in the API).";
 
 /**
  * Counts the deliveries that an erasure by filter would cancel now.
@@ -116,6 +119,12 @@ export async function awaitDeliveries(
 ): Promise<void> {
   const { adminDatabase: database, adminLimiter: withPermit } = server;
   if (!(await withPermit(context, (signal) => hasDeliveringSubscription(database, signal)))) return;
+  const losses = await withPermit(context, () => listIndexLosses(database.pool));
+  if (losses.length > 0)
+    throw failedPrecondition(
+      "ERASURE_WOULD_CANCEL_DELIVERIES",
+      `Nothing was erased, because the deliveries of lost events cannot be checked. ${describeLostEvents(losses)} ${OR_CANCEL}`,
+    );
   await awaitStoring(server, context);
   let unfinished = await withPermit(context, (signal) => countUnfinished(server, query, events, signal));
   const deadline = performance.now() + DELIVERY_WAIT_MS;
@@ -146,7 +155,6 @@ async function awaitStoring(server: PlanContext, context: HandlerContext): Promi
   throw failedPrecondition(
     "ERASURE_WOULD_CANCEL_DELIVERIES",
     "Nothing was erased, because some accepted events are not stored yet, and those that match would never be delivered. " +
-      `Try again when ${weirCommand("status")} shows that storing has caught up. Or allow the erasure to cancel deliveries ` +
-      "for good, with --cancel-deliveries (cancel_deliveries in the API).",
+      `Try again when ${weirCommand("status")} shows that storing has caught up. ${OR_CANCEL}`,
   );
 }

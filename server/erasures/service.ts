@@ -8,6 +8,7 @@ import { type LogOffsets } from "#core/tail/cursor.ts";
 import { confirmedRanges } from "#event-log/confirmed-ranges.ts";
 import { expiryOf } from "#event-log/expiry.ts";
 import { type Admin } from "#event-log/log.ts";
+import { countMissing, listIndexLosses } from "#event-store/index.ts";
 import { type ErasureService, type StartErasureRequest } from "#gen/weir/admin/v1/erasure_pb.ts";
 import {
   cancelErasure,
@@ -134,9 +135,11 @@ export function createErasureService(
   }
 
   async function countUnreachable(ranges: LogRanges, signal: AbortSignal): Promise<ErasureCounts> {
+    const notStored = await countNotStored(database, server.persist, ranges, endsOf(ranges));
     return {
       detachedPartitions: (await server.storeOn(server.readDatabase).usage(signal)).detached.count,
-      ...(await countNotStored(database, server.persist, ranges, endsOf(ranges))),
+      skippedRecords: notStored.skippedRecords,
+      unstoredRecords: notStored.unstoredRecords + countMissing(await listIndexLosses(database.pool)),
     };
   }
 

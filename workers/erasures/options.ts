@@ -5,7 +5,7 @@ import { type OutboxDatabase } from "#postgres/outbox/database.ts";
 import { type WorkerContext } from "../context.ts";
 
 /** What the steps of an erasure need. */
-export interface ErasureOptions extends Pick<WorkerContext, "db" | "store" | "log"> {
+export interface ErasureOptions extends Pick<WorkerContext, "db" | "store" | "log" | "checkForLosses"> {
   readonly admin: Admin;
   /** The consumer group that stores events, and its topic. */
   readonly group: string;

@@ -1,6 +1,11 @@
 import { confirmedRanges } from "#event-log/confirmed-ranges.ts";
 import { expiryOf } from "#event-log/expiry.ts";
-import { describeUnerasedCopy } from "#event-store/index.ts";
+import {
+  countMissing,
+  describeLostEvents,
+  describeUnerasedCopy,
+  listIndexLosses,
+} from "#event-store/index.ts";
 import {
   type Changes,
   type ClaimedErasure,
@@ -31,6 +36,8 @@ import { type ErasureOptions } from "./options.ts";
 // before the next step. So any worker can go on after a crash. An erasure that applies an exported list searches nothing.
 // Storing lists matches too (`withholdErased`), also while a step is under way.
 //
+// A repair brings the events that OpenSearch has lost back with their content. So a pass is the last only if none is lost.
+//
 // An erasure by text first goes from EVENTS to DEAD_LETTERS only to count, and lists nothing. Its dry run ends there.
 // Unless it may cancel deliveries, it waits in STORING before it counts, and in DELIVERIES afterwards. Until then it holds
 // nothing back, so it can still be refused. For an erasure by filter, the server does that check before the start.
@@ -39,6 +46,7 @@ import { type ErasureOptions } from "./options.ts";
 const PATIENCE_MS = 5_000;
 /** If storing lists more than this during one step of a search, an event can be counted twice. */
 const MAX_LISTED_MEANWHILE = 10_000;
+const LOSS_CHECK_MS = 60_000;
 
 /** Takes one step of an erasure, and gives up its claim. Returns false if it has to wait. */
 export async function takeStep(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
@@ -54,12 +62,27 @@ export async function takeStep(options: ErasureOptions, erasure: ClaimedErasure)
     case "HELD":
       return search(options, erasure, findKeptEvents, "DEAD_LETTERS");
     case "DEAD_LETTERS":
-      return search(options, erasure, findDeadLetters, erasure.isLastPass ? "ENDING" : "STORING");
+      return search(
+        options,
+        erasure,
+        findDeadLetters,
+        (await mayEnd(options, erasure)) ? "ENDING" : "STORING",
+      );
     case "DELIVERIES":
       return awaitDeliveries(options, erasure);
     case "ENDING":
       return complete(options, erasure);
   }
+}
+
+/** The periodic check may not have found a loss yet, as when the workers start after a snapshot was restored. */
+async function mayEnd(
+  { db, log, checkForLosses }: ErasureOptions,
+  erasure: ClaimedErasure,
+): Promise<boolean> {
+  if (!erasure.isLastPass) return false;
+  await checkForLosses?.(db, log, AbortSignal.timeout(LOSS_CHECK_MS));
+  return (await listIndexLosses(db.pool)).length === 0;
 }
 
 async function complete(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
@@ -91,7 +114,14 @@ async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): P
       deadLettersExpireAt:
         erasure.deadLettersExpireAt ?? (await expiryOf(admin, options.letters, Date.now())),
     });
-  const counts = { ...erasure.counts, ...(await countNotStored(db, options, ranges, endsOf(erasure))) };
+  const { unstoredRecords, skippedRecords } = await countNotStored(db, options, ranges, endsOf(erasure));
+  // An event that is on the list is stored again without its content.
+  const losses = erasure.filter === null ? [] : await listIndexLosses(db.pool);
+  const counts = {
+    ...erasure.counts,
+    skippedRecords,
+    unstoredRecords: unstoredRecords + countMissing(losses),
+  };
   const isLastPass = counts.unstoredRecords === 0;
   const isCounting = erasure.scan?.isCounting === true;
   // The count is absent until the first pass has begun.
@@ -101,8 +131,10 @@ async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): P
     Date.now() - Number(erasure.startedAt / 1_000n) > PATIENCE_MS;
   if (!isLastPass && (erasure.filter === null || !isOverdue)) {
     const waitingFor =
-      "Records that were accepted before the erasure are not stored yet. " +
-      `If their number does not fall, see ${weirCommand("status")}.`;
+      losses.length > 0
+        ? describeLostEvents(losses)
+        : "Records that were accepted before the erasure are not stored yet. " +
+          `If their number does not fall, see ${weirCommand("status")}.`;
     return wait(options, erasure, { counts, waitingFor });
   }
   if (isCounting) return advance(options, erasure, { phase: "EVENTS", counts });

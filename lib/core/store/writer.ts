@@ -30,6 +30,11 @@ export interface EventWriter<Tx> {
   ): Promise<ReadonlyMap<StoredEvent, string>>;
   /** Returns these events with their payloads, in order. Undefined means that one is gone, never that a read failed. */
   fetch(tx: Queryable<Tx>, keys: readonly FullKey[]): Promise<readonly (StoredEvent | undefined)[]>;
+  /**
+   * How many stored events are known to be lost, until they are stored again or the loss is acknowledged. The count may include
+   * events near the range of times. Only a store outside the transaction's database has this.
+   */
+  readonly countLost?: (tx: Queryable<Tx>, times: EventTimes) => Promise<number>;
   /** Lets a statement read events without the round trip of `fetch`. Only a store in the transaction's database has it. */
   readonly join?: EventJoin;
   /** Lists up to `limit` events after a key and before a time, in the order of time, source and id. */
@@ -52,6 +57,12 @@ export interface EventWriter<Tx> {
    * before moving checkpoints back or clearing them.
    */
   lockLog(tx: Tx): Promise<void>;
+}
+
+/** A range of event times. A null `until` means no limit. */
+export interface EventTimes {
+  readonly since: bigint;
+  readonly until: bigint | null;
 }
 
 /** Joins events to another table in SQL. */

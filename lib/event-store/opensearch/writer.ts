@@ -5,6 +5,7 @@ import { type Tx } from "#postgres/db/tx.ts";
 
 import { withTenant } from "../row-groups/collect.ts";
 import { listCommitted } from "./catalog/committed-offsets.ts";
+import { countLost } from "./catalog/event-counts.ts";
 import { type Cluster } from "./cluster.ts";
 import { fetchEvents } from "./fetch.ts";
 import { type Layout } from "./index-ranges.ts";
@@ -52,6 +53,7 @@ export function createOpenSearchWriter(
       ),
     erase: (tx, keys) => eraseEvents(cluster, tx, keys, extensions),
     fetch: (tx, keys) => fetchEvents(cluster, tx, keys),
+    countLost,
     listKeys: (tx, range, limit) =>
       listKeys({ cluster, db: tx, timeoutMs: statementTimeoutOf(db) }, range, limit),
     listCommitted,

@@ -3,7 +3,7 @@ import { withinStep } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
 import { BYTES_PER_REQUEST, type TenantLimits } from "#core/tenants/limits.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
-import { microsSql } from "../db/encoding/columns.ts";
+import { INFINITE_MICROS, microsSql } from "../db/encoding/columns.ts";
 import { and, eq, isNull, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
@@ -21,7 +21,7 @@ import { subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries, recoveryItems } from "../schema/tables/recoveries.ts";
 import { isOverBudget, spendBudgets } from "../tenants/budget.ts";
 import { recordStep } from "./cancellation-steps.ts";
-import { conditionOf, statesOf } from "./deliveries.ts";
+import { conditionOf, needsEvent, statesOf } from "./deliveries.ts";
 import { loadRecoverable, SMALL_STEP_ROWS, STEP_ROWS } from "./events.ts";
 import { type Listed } from "./listing.ts";
 import { addToCounts, type PlanItem, planPage, searchPage } from "./plan.ts";
@@ -33,6 +33,9 @@ import { IS_RUNNING, type RecoveryRow } from "./store.ts";
 // A cancellation needs no order, so it cancels each page as it finds it. It also covers events that were in the log but not
 // yet stored at its cutoff, and their deliveries can appear behind its cursor (invariant 8). So it goes through the queue
 // again and again, until a pass has begun after all those events were stored.
+//
+// A repair of the event store brings lost events back without changing their deliveries. So a job that selects by event counts
+// the lost events as not stored yet: a recovery waits for them, and a cancellation makes another pass.
 //
 // Each step is one transaction that locks the recovery's row and commits its work together with its progress. So any worker
 // can take the next step, and a crash neither loses nor repeats anything.
@@ -82,7 +85,7 @@ export async function listRunning(db: Database): Promise<readonly bigint[]> {
 
 /**
  * Takes one step of a recovery, and returns the time until the next. That is Infinity if it has ended, if another worker is
- * taking a step, or if it must wait for its tenant's budget.
+ * taking a step, or if it must wait for its tenant's budget or for lost events.
  */
 export async function takeStep(
   db: Database,
@@ -166,7 +169,12 @@ async function advance(
     .from(subscriptions)
     .where(eq(subscriptions.key, recovery.subscription));
   if (subscription?.deletedAt !== null) return CANCELLED;
-  const current = await beginPass(tx, recovery);
+  if (recovery.mode !== "CANCEL") {
+    const lost = await countLost(tx, store, recovery);
+    if (lost !== recovery.unstored) return { progress: { unstored: lost }, bytes: 0 };
+    if (lost > 0n) return Infinity;
+  }
+  const current = await beginPass(tx, store, recovery);
   if (current === undefined) return STORING_POLL_MS;
   const step = await (current.planned
     ? queue(tx, store, current)
@@ -176,10 +184,22 @@ async function advance(
   return step;
 }
 
+/** How many events that a job would have to read are lost. */
+async function countLost(tx: Tx, store: EventStore<Tx>, recovery: RecoveryRow): Promise<bigint> {
+  const readsEvents = statesOf(recovery) === undefined || needsEvent(recovery);
+  if (store.countLost === undefined || !readsEvents) return 0n;
+  const times = recovery.byFailureTime ? { since: -INFINITE_MICROS, until: null } : recovery;
+  return BigInt(await store.countLost(tx, times));
+}
+
 /** Begins a cancellation's next pass, if it is between two. Returns undefined if nothing was stored since the last. */
-async function beginPass(tx: Tx, recovery: RecoveryRow): Promise<RecoveryRow | undefined> {
+async function beginPass(
+  tx: Tx,
+  store: EventStore<Tx>,
+  recovery: RecoveryRow,
+): Promise<RecoveryRow | undefined> {
   if (recovery.logEnds === null || recovery.planned || recovery.cursor !== null) return recovery;
-  const { unstored } = await readCutoff(tx, recovery);
+  const unstored = (await readCutoff(tx, recovery)).unstored + (await countLost(tx, store, recovery));
   if (recovery.passStartedAt !== null && unstored === recovery.unstored) return undefined;
   const { rows } = await tx.query<{ now: string }>({
     text: `select ${microsSql("statement_timestamp()")} as now`,

@@ -1,4 +1,5 @@
-import { DAY_MS } from "#core/time-units.ts";
+import { type EventTimes } from "#core/store/writer.ts";
+import { DAY_MICROS, DAY_MS } from "#core/time-units.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { type LogEnd } from "./committed-offsets.ts";
@@ -75,6 +76,16 @@ where missing_events > 0 and removed_index is null order by days`;
 /** Lists the losses that are neither repaired nor acknowledged, oldest index first. It does not ask the cluster. */
 export async function listIndexLosses(db: Pick<Tx, "query">): Promise<readonly IndexLoss[]> {
   return (await db.query<IndexLoss>({ text: LOSSES })).rows;
+}
+
+const COUNT_LOST = `
+select coalesce(sum(missing_events), 0)::float8 as lost from events.opensearch_index
+where missing_events > 0 and removed_index is null
+  and upper(days) * ${DAY_MICROS}::numeric > $1::numeric and (lower(days) * ${DAY_MICROS}::numeric >= $2::numeric) is not true`;
+
+/** Implements `EventWriter.countLost`. It does not ask the cluster. */
+export async function countLost(db: Pick<Tx, "query">, { since, until }: EventTimes): Promise<number> {
+  return (await db.query<{ lost: number }>({ text: COUNT_LOST, values: [since, until] })).rows[0]!.lost;
 }
 
 // Results count as complete from now on, but the row groups may still have the lost events, and have those twice that

@@ -72,11 +72,24 @@ async function countBelow(
   return (await searchEach(view, searches)).reduce((sum, { hits }) => sum + hits!.total!.value, 0);
 }
 
+/** How many events some indices lack in all. */
+export function countMissing(losses: readonly IndexLoss[]): number {
+  return losses.reduce((sum, each) => sum + each.missing, 0);
+}
+
+/** Says why an erasure cannot finish yet, and what to do. There must be at least one loss. */
+export function describeLostEvents(losses: readonly IndexLoss[]): string {
+  return (
+    `${describeIndexLosses(losses).message} They may match, and a repair brings them back with their content. ` +
+    `Repair the loss (docs/operating/opensearch.md#repair), or run ${weirCommand("audit --acknowledge-loss")} if that is not possible.`
+  );
+}
+
 /** Says which indices lack how many events, and what to do. There must be at least one loss. */
 export function describeIndexLosses(
   losses: readonly IndexLoss[],
 ): Pick<Finding, "message" | "remedy" | "actions"> {
-  const missing = losses.reduce((sum, each) => sum + each.missing, 0);
+  const missing = countMissing(losses);
   return {
     message: `OpenSearch has lost ${missing.toLocaleString("en")} stored ${missing === 1 ? "event" : "events"} from ${listNames(losses)}.`,
     remedy: "Repair the loss while Kafka still has the events: see docs/operating/opensearch.md#repair.",

@@ -1138,6 +1138,7 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
   /**
    * True if some events were accepted before this cancellation and are not stored yet. The deliveries of the matching
    * events will be cancelled too, so the count can grow, even from zero.
+   * It is also true while a running recovery or cancellation waits for events that OpenSearch has lost.
    *
    * @generated from field: bool has_unstored_events = 18;
    */

@@ -278,6 +278,7 @@ export type ErasureCounts = Message<"weir.admin.v1.ErasureCounts"> & {
 
   /**
    * Records that were accepted before the erasure and are not stored yet. Their events are not in the other counts yet.
+   * The events that OpenSearch has lost count too, until they are stored again or the loss is acknowledged.
    *
    * @generated from field: int64 unstored_records = 8;
    */
