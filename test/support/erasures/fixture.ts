@@ -44,7 +44,9 @@ export async function rewind(clients: Clients): Promise<void> {
   await clients.consumers.restartConsumer({ name, target, dryRun: false, wait: { seconds: 25n } });
   const unstored = async () =>
     (await clients.erasures.startErasure({ filter: "id = none" })).erasure!.counts!.unstoredRecords;
-  await until(async () => (await unstored()) === 0n);
+  // Events that OpenSearch had lost count as not stored until the next check for losses.
+  const lag = async () => (await clients.consumers.listConsumers({})).consumers[0]!.lag;
+  await until(async () => (await unstored()) === 0n || (await lag()) === 0n);
 }
 
 /** Everything in a value as text, including its bytes. */
