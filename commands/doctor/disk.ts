@@ -6,7 +6,7 @@ import { readSizeTrend } from "#postgres/retention/sizes.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
-import { checkCapacity } from "../../server/accounting/capacity.ts";
+import { warnOfCapacity } from "../../server/accounting/capacity.ts";
 
 /** Notes a database that nears its capacity, or that grows with neither a capacity nor a retention. */
 export async function checkDisk({
@@ -18,7 +18,7 @@ export async function checkDisk({
   const trend = await readSizeTrend(db).catch(() => undefined);
   if (trend === undefined) return [];
   const check = "Disk";
-  const warning = (await checkCapacity(db, database.capacity)).find(({ status }) => status === "warning");
+  const [warning] = await warnOfCapacity(db, trend, database.capacity);
   if (warning !== undefined) return [{ ...warning, check }];
   const growth =
     trend.bytesPerDay === undefined

@@ -4,7 +4,7 @@ import { forecastFullDay, type Outlook, type RetentionPlan } from "#core/store/f
 import { type Database } from "#postgres/db/pool.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { listShortParts } from "#postgres/retention/short-parts.ts";
-import { readSizeTrend } from "#postgres/retention/sizes.ts";
+import { readSizeTrend, type SizeTrend } from "#postgres/retention/sizes.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { noteKeptLonger } from "../retention/kept-longer.ts";
@@ -24,14 +24,26 @@ export async function checkCapacity(
   ownCapacity: number | undefined,
   signal?: AbortSignal,
 ): Promise<StatusFinding[]> {
-  const { retention, bytesPerDay = 0, ...workers } = await readSizeTrend(database, signal);
-  const [capacity, now] = [ownCapacity ?? workers.capacity, Date.now()];
-  const parts = retention?.short === undefined ? [] : await listShortParts(database, signal);
-  const notes =
-    retention === undefined ? [] : [...noteRemovals(retention, parts, now), ...noteKeptLonger(retention)];
-  if (capacity === undefined) return notes;
+  const trend = await readSizeTrend(database, signal);
+  const { retention } = trend;
+  const warnings = await warnOfCapacity(database, trend, ownCapacity, signal);
+  if (retention === undefined) return warnings;
+  const parts = retention.short === undefined ? [] : await listShortParts(database, signal);
+  return [...warnings, ...noteRemovals(retention, parts, Date.now()), ...noteKeptLonger(retention)];
+}
+
+/** The warning of {@link checkCapacity} without its notes. It also works before the migrations of an upgrade. */
+export async function warnOfCapacity(
+  database: Database,
+  trend: SizeTrend,
+  ownCapacity: number | undefined,
+  signal?: AbortSignal,
+): Promise<StatusFinding[]> {
+  const capacity = ownCapacity ?? trend.capacity;
+  if (capacity === undefined) return [];
+  const { retention, bytesPerDay = 0 } = trend;
   const bytes = Number(await readDatabaseSize(database, signal));
-  return [...warnOfSize({ now, bytes, capacity, bytesPerDay, retention }), ...notes];
+  return warnOfSize({ now: Date.now(), bytes, capacity, bytesPerDay, retention });
 }
 
 function warnOfSize(outlook: Outlook): StatusFinding[] {

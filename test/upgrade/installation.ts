@@ -1,11 +1,20 @@
+import { execFile } from "node:child_process";
 import { randomBytes, randomUUID } from "node:crypto";
+import { join } from "node:path";
 
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
+import { type Finding } from "#runtime/finding.ts";
 
 import { createEmptyDatabase } from "../support/database.ts";
 import { defaultEventLog, kafkaBrokers } from "../support/event-log.ts";
 import { deleteTopics } from "../support/topic.ts";
-import { checkOutReleased, type Release, type Released, RELEASES } from "../support/programs/released.ts";
+import {
+  checkOutReleased,
+  CURRENT,
+  type Release,
+  type Released,
+  RELEASES,
+} from "../support/programs/released.ts";
 
 /** A database and topics that a released version has set up. */
 export interface Installation extends AsyncDisposable {
@@ -64,4 +73,12 @@ export async function install(
     migrate,
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
+}
+
+/** Returns the findings of this checkout's `weir doctor`, whatever its exit code. */
+export async function runDoctor({ env }: Installation): Promise<readonly Finding[]> {
+  const output = Promise.withResolvers<string>();
+  const args = [join(CURRENT, "cli/weir.mjs"), "doctor", "--json"];
+  execFile(process.execPath, args, { env }, (_error, stdout) => output.resolve(stdout));
+  return (JSON.parse(await output.promise) as { findings: Finding[] }).findings;
 }

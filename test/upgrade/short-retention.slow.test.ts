@@ -10,15 +10,16 @@ import { isAtLeast, VERSIONS } from "../support/programs/released.ts";
 import { hasHistory } from "../support/repository.ts";
 import { shortRule } from "../support/retention.ts";
 import { startWeir } from "../support/weir.ts";
-import { install } from "./installation.ts";
+import { install, runDoctor } from "./installation.ts";
 import { connect, connectReleased, eventName, idsOf, store } from "./stored/api.ts";
 import { eventually } from "./stored/kind.ts";
 
 const SETTINGS = { WEIR_RETENTION_SHORT: "7d", WEIR_RETENTION_SHORT_SOURCES: "/telemetry" };
 const CURRENT_PART = "select from consumer.short_part where starts <= now() and now() < ends";
+const RECORDED_PLAN = "select from admin.database_size where retention ? 'short'";
 
 test.runIf(hasHistory()).each(VERSIONS.filter((version) => isAtLeast(version, "0.14.0")))(
-  "after an upgrade from %s, each event keeps its retention, and the confirmed rule still holds",
+  "an upgrade from %s passes the doctor, each event keeps its retention, and the confirmed rule still holds",
   async (version) => {
     await using installation = await install(version, SETTINGS);
     const { databaseUrl, env, released } = installation;
@@ -28,8 +29,12 @@ test.runIf(hasHistory()).each(VERSIONS.filter((version) => isAtLeast(version, "0
     const oldApi = await connectReleased(released.root, old.baseUrl, await old.token());
     await store(oldApi, "telemetry", "reading");
     await store(oldApi, "shop", "order");
+    await eventually(() => queryOnce(databaseUrl, RECORDED_PLAN)).toHaveLength(1);
     await Promise.all([oldWorker.stop(), old.server.stop()]);
 
+    expect(await runDoctor(installation)).toContainEqual(
+      expect.objectContaining({ check: "Disk", status: "ok" }),
+    );
     await migrate({ url: databaseUrl, logger: silentLogger });
     await using db = openDatabase(databaseUrl);
     expect(await readRuleInForce(db, shortRule(2, "/telemetry"))).toEqual(shortRule(7, "/telemetry"));

@@ -1,4 +1,3 @@
-import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
@@ -6,10 +5,10 @@ import { migrate } from "#event-store/setup.ts";
 import { type Finding } from "#runtime/finding.ts";
 
 import { silentLogger } from "../support/logger.ts";
-import { CURRENT, isAtLeast, type Release } from "../support/programs/released.ts";
+import { isAtLeast, type Release } from "../support/programs/released.ts";
 import { hasHistory } from "../support/repository.ts";
 import { startWeir } from "../support/weir.ts";
-import { install } from "./installation.ts";
+import { install, runDoctor } from "./installation.ts";
 import {
   eventTypes,
   publishers,
@@ -115,21 +114,13 @@ async function writeAndUpgrade(
   // No worker runs between the two readings, so only the upgrade can make them differ.
   const readBefore = await read(finished, api);
   await old.server.stop();
-  const findingsBefore = await runDoctor({ ...env, WEIR_DATABASE_URL: databaseUrl });
+  const findingsBefore = await runDoctor(installation);
   await migrate({ url: databaseUrl, logger: silentLogger });
   const weir = stack.use(await startWeir({ databaseUrl, env }));
   const after = { weir, api: connect(weir.baseUrl, await weir.token()) };
   const readAfter = await read(finished, after.api);
   await weir.startWorker();
   return { findingsBefore, readBefore, readAfter, tests, after };
-}
-
-/** Returns the findings of this checkout's `weir doctor`, whatever its exit code. */
-async function runDoctor(env: Readonly<Record<string, string>>): Promise<readonly Finding[]> {
-  const output = Promise.withResolvers<string>();
-  const args = [join(CURRENT, "cli/weir.mjs"), "doctor", "--json"];
-  execFile(process.execPath, args, { env }, (_error, stdout) => output.resolve(stdout));
-  return (JSON.parse(await output.promise) as { findings: Finding[] }).findings;
 }
 
 /** Reads one kind after another. A failure is left for that kind's test to report. */
