@@ -17,7 +17,7 @@ import { holdBack } from "../support/postgres/hold-back.ts";
 import { hasHistory } from "../support/repository.ts";
 import { createClients } from "../support/server/clients.ts";
 import { logOf, startWeir } from "../support/weir.ts";
-import { install } from "./installation.ts";
+import { install, runDoctor } from "./installation.ts";
 
 /** More than one step of the build takes. */
 const RECENT = 4_200;
@@ -49,6 +49,9 @@ test.runIf(hasHistory())(
     await send(RECENT, 0);
     await send(OLD, 3 * DAY_MS);
 
+    const findings = await runDoctor(installation);
+    expect(findings).toContainEqual(expect.objectContaining({ check: "OpenSearch shards" }));
+    expect(findings.filter(({ message }) => message.startsWith("The check failed"))).toEqual([]);
     await migrate({ url: databaseUrl, logger: silentLogger });
     await using db = openDatabase(databaseUrl, { settings: USES_OPENSEARCH });
     await using weir = await startWeir({ databaseUrl, env });

@@ -103,6 +103,8 @@ async function attempt(
   try {
     return [await work].flat();
   } catch (error) {
+    // The PostgreSQL checks report a database that is not migrated.
+    if (isUndefinedObject(error)) return [];
     const message = `The check failed: ${error instanceof Error ? error.message : String(error)}`;
     const remedy =
       "Fix the cause and check again. docs/operating/opensearch.md#permissions lists what Weir's user needs.";
@@ -224,24 +226,14 @@ async function findUnusable(
 }
 
 async function checkShortRetention(cluster: Cluster, db: Database): Promise<readonly Finding[]> {
-  try {
-    const { short } = await readExpectedRule(db);
-    if (short === undefined) return [];
-    return [await checkShortRoom(cluster, db, short), ...(await checkShortShardSize(cluster, db))];
-  } catch (error) {
-    // The PostgreSQL checks report a database that is not migrated.
-    if (isUndefinedObject(error)) return [];
-    throw error;
-  }
+  const { short } = await readExpectedRule(db);
+  if (short === undefined) return [];
+  return [await checkShortRoom(cluster, db, short), ...(await checkShortShardSize(cluster, db))];
 }
 
 /** Reports what the maintain role found at its last check. */
 async function checkLosses(db: Database): Promise<readonly Finding[]> {
-  // The PostgreSQL checks report a database that is not migrated.
-  const losses = await listIndexLosses(db.pool).catch((error: unknown) => {
-    if (isUndefinedObject(error)) return [];
-    throw error;
-  });
+  const losses = await listIndexLosses(db.pool);
   if (losses.length === 0) return [];
   return [{ check: "OpenSearch events", status: "problem", ...describeIndexLosses(losses) }];
 }
