@@ -35,6 +35,8 @@ export interface GroupSource {
   list(range: TimeRange): Promise<Listing | undefined>;
   /** Builds parts of the temporary groups that `list` has returned. It skips a group that it cannot build. */
   readTemporary?(groups: readonly GroupToLoad[], parts: readonly Part[]): Promise<readonly SerializedGroup[]>;
+  /** Whether one scan of a whole range should be faster than its groups together with so many scans of parts of it. */
+  isOneScanFaster?(range: TimeRange, scans: number): Promise<boolean>;
   /** Exports the query's matches within some ranges, newest first. The ranges are disjoint, and in that order too. */
   scan(ranges: readonly TimeRange[]): AsyncIterable<Page<StoredEvent>>;
 }

@@ -154,6 +154,20 @@ test("a sum needs no request to the cluster, unless it asks for words", async ()
   expect(await expectAnswer(weir, events, ["text", { sum: "data.v" }])).toBe(20);
 });
 
+test("a few matches that the groups cannot tell from many other events are found with one scan", async () => {
+  const weir = await openGrouped();
+  const events = records(0, 4_800, (offset) => ({
+    source: offset % 3 === 0 ? "/shop" : "/api",
+    extensions: new Map([["user", `u${offset % 100}`]]),
+  }));
+  await weir.commit(events);
+  using request = vi.spyOn(weir.cluster, "request");
+  const question: Question = ['source = "/shop" AND ext.user = u7', { sum: "data.v" }];
+  expect(await expectAnswer(weir, events, question)).toBe(16);
+  // One search each counts the matches, lists them and loads them.
+  expect(request.mock.calls.filter(([{ path }]) => path === "/_msearch")).toHaveLength(3);
+});
+
 test("an upgraded installation waits for the older processes, builds its groups newest first, and is right meanwhile", async () => {
   const weir = await Installation.open();
   const events = records(0, 5_000);

@@ -21,7 +21,7 @@ import { compileFilter } from "../filter/compile.ts";
 import { and, not, or, type Query } from "../filter/query.ts";
 import { listHits, MAX_HITS } from "../search/hits.ts";
 import { boundsOf, exportEvents } from "../search/pages.ts";
-import { listView, openView, type Reader, search, selectTimes, toBounds } from "../search/view.ts";
+import { listView, openView, type Reader, search, selectTimes, toBounds, type View } from "../search/view.ts";
 import { rangeSql } from "./stale-times.ts";
 
 /** With more stale ranges than this, searching for each takes longer than one scan of everything. */
@@ -30,6 +30,10 @@ const MAX_STALE_RANGES = 4_096;
 const FEW_EVENTS = 1_000_000;
 /** Reading one match from its document takes as long as loading and filtering this many events in groups. */
 const EVENTS_PER_MATCH = 2_000;
+/** A scan of scattered times takes as long as reading this many matches from their documents, however few it finds. */
+const MATCHES_PER_SCAN = 256;
+/** Counting the matches takes a search too, so it cannot save anything over this many scans. */
+const FEW_SCANS = 2;
 
 /** SQL condition on events.row_group: a query may use it. */
 const IS_USABLE =
@@ -50,10 +54,13 @@ export async function areGroupsFaster(
   const text = `select coalesce(sum(events), 0)::float8 as events from ${groups} and ${IS_USABLE}`;
   const { events } = (await read<{ events: number }>(db, parameters.statement(text), signal))[0]!;
   if (events <= FEW_EVENTS) return true;
-  const enough = Math.ceil(events / EVENTS_PER_MATCH);
   // An estimate needs no refresh.
   const view = await listView(reader, boundsOf(query), signal);
-  const { possible } = compileFilter(query.filter, query.now);
+  return hasEnoughMatches(view, query, Math.ceil(events / EVENTS_PER_MATCH));
+}
+
+async function hasEnoughMatches(view: View, { filter, now }: SearchQuery, enough: number): Promise<boolean> {
+  const { possible } = compileFilter(filter, now);
   const { hits } = await search(view, { query: possible, track_total_hits: enough, terminate_after: enough });
   return (hits?.total?.value ?? 0) >= enough;
 }
@@ -72,6 +79,14 @@ export function createGroupSource(
       const listing = await listGroups(db, range, signal);
       const times = listing && (await listDifferingTimes(reader, visible, listing, signal));
       return times && { ...listing, times };
+    },
+    // If the groups lack a field of the filter, they must have every event scanned that meets its other conditions.
+    // The index has that field.
+    async isOneScanFaster(range, scans) {
+      if (scans <= FEW_SCANS) return false;
+      const view = await openView(reader, toBounds(range), signal);
+      const narrowed = { ...visible, filter: withinRange(visible.filter, range) };
+      return !(await hasEnoughMatches(view, narrowed, scans * MATCHES_PER_SCAN));
     },
     scan(ranges) {
       const narrowed = { filter: withinRange(query.filter, spanOf(ranges)), within: selectTimes(ranges) };

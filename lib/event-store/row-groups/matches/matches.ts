@@ -121,6 +121,10 @@ async function* readDays(reader: Reader, days: Days): AsyncGenerator<MatchStep, 
   const { source, query, signal, matcher, parts } = reader;
   const scanned = new ScannedTimes(days);
   const usable = yield* findScannedTimes(reader, days, scanned);
+  if (await source.isOneScanFaster?.(days, scanned.scans.length)) {
+    yield { kind: "scan", scans: [[{ from: days.from, before: days.before }]], events: Infinity };
+    return true;
+  }
   const wantedOf = (listed: ListedGroup): Wanted => {
     const also = query.alsoWanted?.(listed);
     const times = scanned.touches(listed) ? "exact" : reader.timesFor(listed);
