@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { compareVersions } from "#runtime/versions/safe.ts";
 
 import { setVersion } from "./package/set-version.ts";
+import { printList } from "./release-tier/print.ts";
 import { describeFile, readResults, resultsPathOf } from "./release-tier/results.ts";
 
 const GO_ON = "--allow-old-pins";
@@ -31,15 +32,15 @@ function release(args: readonly string[]): void {
   if (compareVersions(version, current) <= 0) throw new Error(`The version must be higher than ${current}.`);
 
   checkReleaseTier();
-  print("Outdated dependencies", listOutdated());
+  printList("Outdated dependencies", listOutdated());
   const behind = listOldPins();
-  print("Pins that are behind their line", behind);
+  printList("Pins that are behind their line", behind);
   if (behind.length > 0 && !args.includes(GO_ON))
     throw new Error(
       "Nothing was changed. Raise those pins, and if their release notes have a security fix, also lib/runtime/versions/safe.ts. " +
         `To release without that, add ${GO_ON}.`,
     );
-  print(`Set the version to ${version} in`, setVersion(version));
+  printList(`Set the version to ${version} in`, setVersion(version));
 }
 
 function checkReleaseTier(): void {
@@ -49,8 +50,8 @@ function checkReleaseTier(): void {
       "Nothing was changed, because there are uncommitted changes. Commit them, and run: .ci/run release",
     );
   const { missing, passedOnlyAlone } = readResults(path);
-  print("Files of the release tier that passed only alone", passedOnlyAlone.map(describeFile));
-  print("Files of the release tier that have not passed", missing?.map(describeFile) ?? []);
+  printList("Files of the release tier that passed only alone", passedOnlyAlone.map(describeFile));
+  printList("Files of the release tier that have not passed", missing?.map(describeFile) ?? []);
   if (missing?.length !== 0)
     throw new Error(
       "Nothing was changed, because the release tier has not passed at this commit. Run: .ci/run release",
@@ -92,8 +93,4 @@ function askNpm(...args: readonly string[]): unknown {
   if (answer === undefined || Object.hasOwn(Object(answer), "error"))
     throw new Error(`Nothing was changed, because npm ${args.join(" ")} failed: ${error?.message ?? stderr}`);
   return answer;
-}
-
-function print(title: string, lines: readonly string[]): void {
-  if (lines.length > 0) process.stdout.write(`${title}:\n${lines.map((line) => `  ${line}\n`).join("")}`);
 }

@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { join, relative } from "node:path";
 
+import { printList } from "./print.ts";
 import { describeFile, readResults, record, resultsPathOf, type TestFile } from "./results.ts";
 
 /** The vitest projects of the release tier. */
@@ -43,8 +44,8 @@ export async function runReleaseTier(root: string, runNode: RunNode): Promise<nu
   }
 
   const { missing = [], passedOnlyAlone } = readResults(path);
-  print("These files passed only alone, so each has a race to fix", passedOnlyAlone);
-  print("These files failed, and run again next time", missing);
+  printList("These files passed only alone, so each has a race to fix", passedOnlyAlone.map(describeFile));
+  printList("These files failed, and run again next time", missing.map(describeFile));
   process.stdout.write(
     `${files.length - missing.length} of ${files.length} files have passed at this commit.\n`,
   );
@@ -59,9 +60,4 @@ function listFiles(root: string): readonly TestFile[] {
   });
   const listed = JSON.parse(json) as readonly { readonly file: string; readonly projectName: string }[];
   return listed.map(({ file, projectName }) => ({ project: projectName, file: relative(root, file) }));
-}
-
-function print(title: string, files: readonly TestFile[]): void {
-  if (files.length > 0)
-    process.stdout.write(`\n${title}:\n${files.map((each) => `  ${describeFile(each)}\n`).join("")}`);
 }

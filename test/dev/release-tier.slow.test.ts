@@ -22,6 +22,8 @@ const TESTS = {
   broken: "expect(runs).toBeGreaterThan(2);",
   unhandled: 'if (runs === 1) Promise.reject(new Error("late")); await new Promise(setImmediate);',
   killed: 'if (runs === 1) process.kill(process.pid, "SIGKILL");',
+  interrupting: `await vi.waitFor(() => expect(readFileSync(process.env.WEIR_TEST_RESULTS, "utf8")).toContain("hasPassed"), 30_000);
+    process.kill(process.ppid, "SIGKILL");`,
 };
 
 /** A repository whose release tier has a file for each of these tests. */
@@ -37,14 +39,15 @@ function createRepository(names: readonly (keyof typeof TESTS)[]) {
   symlinkSync(join(import.meta.dirname, "../../node_modules"), join(root, "node_modules"));
   write(".gitignore", "node_modules\n*.runs\n");
   const projects = RELEASE_PROJECTS.map((name) => ({
-    test: { name, include: name === "release" ? ["*.test.mjs"] : [] },
+    test: { name, testTimeout: 40_000, include: name === "release" ? ["*.test.mjs"] : [] },
   }));
-  write("vitest.config.mjs", `export default ${JSON.stringify({ test: { cache: false, projects } })};`);
+  const config = { test: { cache: false, maxWorkers: 2, projects } };
+  write("vitest.config.mjs", `export default ${JSON.stringify(config)};`);
   for (const name of names)
     write(
       `${name}.test.mjs`,
-      `import { appendFileSync, statSync } from "node:fs";
-      import { expect, test } from "vitest";
+      `import { appendFileSync, readFileSync, statSync } from "node:fs";
+      import { expect, test, vi } from "vitest";
       test("${name}", async () => {
         const file = import.meta.dirname + "/${name}.runs";
         appendFileSync(file, "x");
@@ -61,7 +64,7 @@ function createRepository(names: readonly (keyof typeof TESTS)[]) {
   onTestFinished(() => void vi.unstubAllEnvs());
   const runNode = (args: readonly string[]) =>
     new Promise<number>((resolve) =>
-      execFile(process.execPath, args, (error) => resolve(Number(error?.code ?? 0))),
+      execFile(process.execPath, args, (error) => resolve(error?.signal ? 137 : Number(error?.code ?? 0))),
     );
   const runsOf = (name: string): number => {
     const file = join(root, `${name}.runs`);
@@ -112,4 +115,10 @@ test("an interrupted run ends at once, and has not passed", async () => {
   expect(await runReleaseTier(tier.root, interrupted)).toBe(130);
   expect(interrupted).toHaveBeenCalledOnce();
   expect(tier.results().missing).toEqual(["steady.test.mjs"]);
+});
+
+test("an unhandled error fails its file, even if the run never ends", async () => {
+  const tier = createRepository(["unhandled", "interrupting"]);
+  expect(await tier.run()).toBe(137);
+  expect(tier.results().missing).toContain("unhandled.test.mjs");
 });
