@@ -9,7 +9,9 @@ const PERSONAL = { time: new Date(), data: { customer: "Lovelace" } };
 
 async function startErasure({ erasures }: Api, id: string): Promise<string> {
   const filter = `source = "/erased" AND id = "${id}"`;
-  return (await erasures.startErasure({ filter, reason: "Ticket 17", dryRun: false })).erasure!.name;
+  // While no worker stores events, Weir cannot tell which deliveries the erasure would cancel.
+  const request = { filter, reason: "Ticket 17", dryRun: false, cancelDeliveries: true };
+  return (await erasures.startErasure(request)).erasure!.name;
 }
 
 async function untilCompleted({ erasures }: Api, name: string): Promise<void> {
