@@ -38,7 +38,18 @@ const suite = useConsole(async () => {
   };
 });
 beforeAll(async () => {
-  if (suite.weir !== undefined) clients = createClients(suite.weir.baseUrl, await suite.weir.token());
+  if (suite.weir === undefined) return;
+  clients = createClients(suite.weir.baseUrl, await suite.weir.token());
+  // These tests cause problems and count records. An alert about a problem would be one more record, a minute later.
+  await sql(
+    suite.weir,
+    `create function public.discard() returns trigger language plpgsql as 'begin return null; end'`,
+  );
+  await sql(
+    suite.weir,
+    `create trigger discard_alerts before insert on delivery.notice
+    for each row when (new.kind = 'problem') execute function public.discard()`,
+  );
 });
 
 const KINDS = [
