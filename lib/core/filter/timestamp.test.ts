@@ -29,6 +29,19 @@ test.each([
 });
 
 test.each([
+  "2026-12-01T09:00:00+0100",
+  "2026-12-01T09:00+01:00",
+  "2026-12-01T09:00Z",
+  "2026-12-01 09:00:00.5+01",
+  "2026-12-01 09:00:00 -0800",
+])("ordering against %s, which has an offset but is not in RFC 3339, is refused", (time) => {
+  expect(parseFilter(`data.at >= "${time}"`)).toMatchObject({
+    violations: [{ description: expect.stringContaining("This would compare times as text") }],
+  });
+});
+
+test.each([
+  'data.at < "2026-12-01 00:00"',
   'data.at = "2026-12-01T00:00:00Z"',
   'data.day >= "2026-12-01"',
   'data.at < "2026-12-01T00:00:00"',

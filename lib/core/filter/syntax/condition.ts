@@ -83,16 +83,18 @@ function reportTimeAsText(scanner: Scanner, { position, field, op, value }: Cond
   if (!/^[<>]/.test(op)) return false;
   const text = plainText(value);
   const isRelative = !value.isQuoted && RELATIVE_TIME.test(text);
-  if (!isRelative && parseTimestamp(text) === undefined) return false;
+  if (!isRelative && !TIME_WITH_OFFSET.test(text)) return false;
   const description =
-    "This would compare times as text, which can put them in the wrong order. If the field has only dates, or times without an offset, write the value in that form too, because timestamp() does not read those.";
-  scanner.report(position, description, {
-    suggestion: `timestamp(${printedField(field)}) ${op} ${isRelative ? text : `"${text}"`}`,
-  });
+    "This would compare times as text, which can put them in the wrong order. timestamp() compares instants, if both are in RFC 3339. If the field has another form, write the value in that form, without an offset.";
+  const suggestion = `timestamp(${printedField(field)}) ${op} ${isRelative ? text : `"${text}"`}`;
+  const isValid = isRelative || parseTimestamp(text) !== undefined;
+  scanner.report(position, description, isValid ? { suggestion } : {});
   return true;
 }
 
 const RELATIVE_TIME = /^now(?:[+-]|$)/i;
+/** RFC 3339, and the looser forms that `strftime` and databases write, such as "2026-12-01 09:00:00+01". */
+const TIME_WITH_OFFSET = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)? ?(?:Z|[+-]\d\d(?::?\d\d)?)$/i;
 
 /** Expands `data.PATH:VALUE`, which matches the value at the path or any element of an array at the path. */
 function hasFilter(scanner: Scanner, position: number, field: DataField, value: Literal): Filter | undefined {
