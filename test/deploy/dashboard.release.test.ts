@@ -23,8 +23,8 @@ interface Sample {
   readonly value: readonly [time: number, value: string];
 }
 
-/** Starts a Prometheus on loopback that scrapes these URLs, by job, and evaluates the alert rules. */
-async function startPrometheus(jobs: Readonly<Record<string, string>>) {
+/** Starts a Prometheus on loopback that scrapes these URLs, by job, with the token, and evaluates the alert rules. */
+async function startPrometheus(token: string, jobs: Readonly<Record<string, string>>) {
   await using stack = new AsyncDisposableStack();
   const folder = mkdtempSync(join(tmpdir(), "weir-prometheus-"));
   stack.defer(() => rmSync(folder, { recursive: true, force: true }));
@@ -33,6 +33,7 @@ async function startPrometheus(jobs: Readonly<Record<string, string>>) {
     rule_files: [join(DEPLOY, "prometheus/alerts.yaml")],
     scrape_configs: Object.entries(jobs).map(([job, url]) => ({
       job_name: job,
+      authorization: { credentials: token },
       static_configs: [{ targets: [new URL(url).host] }],
     })),
   };
@@ -66,7 +67,7 @@ test.skipIf(installed === undefined)(
     // Dead letters are counted at startup and then once a minute, so a second worker reports them sooner.
     const port = await freePort();
     await demo.weir.startWorker({ WEIR_WORKER_ROLES: "maintain", WEIR_WORKERS_PORT: String(port) });
-    await using prometheus = await startPrometheus({
+    await using prometheus = await startPrometheus(await demo.weir.token(), {
       server: demo.weir.baseUrl,
       workers: demo.workersUrl,
       maintain: `http://127.0.0.1:${port}`,
