@@ -6,6 +6,7 @@ import { createWeirAdminClient, Provider } from "../../sdk/admin.ts";
 import { createTestDatabase } from "../../test/support/database.ts";
 import { createApiKey } from "../../test/support/keys.ts";
 import { startDurablePostgres } from "../../test/support/local-services.ts";
+import { readMetrics } from "../../test/support/metrics.ts";
 import { runClient } from "../support/child-task.ts";
 // Import only the types, because this file is a program.
 import type { LoadOptions, LoadReport } from "./load-task.ts";
@@ -276,7 +277,7 @@ async function measureMemory(broker: BenchBroker, { memoryMinutes }: Plan): Prom
   const parts = [];
   for (let part = 0; part < 10; part++) {
     await load(weir, { request, connections: CONNECTIONS }, { seconds: memoryMinutes * 6 });
-    parts.push((await residentBytes(weir.port)) / MEBIBYTE);
+    parts.push((await residentBytes(weir)) / MEBIBYTE);
   }
   // The first half is warm-up: compilation, pools and heap sizing.
   const half = parts.length / 2;
@@ -293,8 +294,8 @@ async function measureMemory(broker: BenchBroker, { memoryMinutes }: Plan): Prom
 }
 
 /** The resident set size, from the server's metrics. */
-async function residentBytes(port: number): Promise<number> {
-  const page = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+async function residentBytes({ port, token }: BenchServer): Promise<number> {
+  const page = await readMetrics(`http://127.0.0.1:${port}`, token);
   const bytes = /^process_memory_usage (\d+)/m.exec(page)?.[1];
   if (bytes === undefined) throw new Error("The server's metrics do not include its memory usage.");
   return Number(bytes);
