@@ -1,6 +1,6 @@
 import { type ErasedItem } from "#core/erasures/erasure.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
-import { discardGroups } from "#event-store/index.ts";
+import { countMissing, discardGroups, listIndexLosses } from "#event-store/index.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
@@ -140,7 +140,9 @@ export async function releaseRestored(db: Database): Promise<string> {
         ...late,
       ].join("\n\n");
     }
-    const unfinished = await findUnfinished(tx, hold.erasure);
+    // Indices that have expired since the backup count as lost until retention removes them, which waits for the hold.
+    const lostEvents = countMissing(await listIndexLosses(tx));
+    const unfinished = await findUnfinished(tx, hold.erasure, lostEvents);
     if (unfinished !== undefined) {
       const name = formatErasureName(unfinished.id);
       throw new OperatorError(
@@ -231,7 +233,10 @@ function describeList(hold: Hold, erased: readonly ErasedItem[] | undefined): st
   if (erased === undefined || erased.length === 0)
     return `The list of erased events was queued before, as ${name}. If the database was restored since, ${again}.`;
   const latest = erased.reduce((max, { erasedAt }) => (erasedAt > max ? erasedAt : max), erased[0]!.erasedAt);
-  return `The list of erased events is queued as ${name}. Entries: ${erased.length}, the last erased at ${formatTime(latest)}.`;
+  return (
+    `The list of erased events is queued as ${name}. Entries: ${erased.length}, the last erased at ${formatTime(latest)}. ` +
+    "It lacks the events that had expired by then, so with a retention, each erasure since the backup is a change to repeat."
+  );
 }
 
 function describeReview({ title, command: args, count, names }: Review): string {

@@ -100,14 +100,27 @@ function withMoreEvents(counts: unknown, events: number): SQL {
   return sql`${counts}::jsonb || jsonb_build_object('events', coalesce((${erasures.counts} -> 'events')::int8, 0) + ${events})`;
 }
 
-/** Returns an erasure that has something left to erase, or the `required` one if it has not completed. */
-export async function findUnfinished(tx: Tx, required: bigint | null): Promise<ErasureRow | undefined> {
+/**
+ * Returns an erasure that has something left to erase, or the `required` one if it has not completed.
+ *
+ * @param lostEvents how many events the store has lost. An erasure that has erased all the others is then left out.
+ */
+export async function findUnfinished(
+  tx: Tx,
+  required: bigint | null,
+  lostEvents = 0,
+): Promise<ErasureRow | undefined> {
+  // The count of dead letters is absent until the first pass has begun.
+  const awaitsOnlyLost = sql`${lostEvents}::float8 > 0
+    and ${erasures.phase} = 'STORING'
+    and ${erasures.erasedItem} >= ${erasures.lastItem}
+    and ${erasures.counts} ? 'unexaminedDeadLetters'
+    and (${erasures.counts} ->> 'unstoredRecords')::float8 = ${lostEvents}`;
+  const hasWork = sql`${IS_OPEN} and not ${IS_DRY_RUN} and (${awaitsOnlyLost}) is not true`;
   const [row] = await orm(tx)
     .select()
     .from(erasures)
-    .where(
-      sql`(${IS_OPEN} and not ${IS_DRY_RUN}) or (${erasures.id} = ${required} and ${erasures.state} <> 'COMPLETED')`,
-    )
+    .where(sql`(${hasWork}) or (${erasures.id} = ${required} and ${erasures.state} <> 'COMPLETED')`)
     .orderBy(desc(erasures.id))
     .limit(1);
   return row;

@@ -3,7 +3,10 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { DeliveryState, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { placeHold } from "#postgres/restores/hold.ts";
 
+import { releaseRestored } from "../../../commands/restores/restore.ts";
 import { consumerName, until, untilCompleted } from "../../support/erasures/fixture.ts";
 import { rejectionOf } from "../../support/server/clients.ts";
 import { checkLosses, loseEvents, useOpenSearch } from "./fixture.ts";
@@ -51,6 +54,10 @@ test("an erasure erases what is stored, and completes only when it has reached t
     reason: "ERASURE_WOULD_CANCEL_DELIVERIES",
     message: expect.stringContaining("OpenSearch has lost 1"),
   });
+
+  // After a restore, expired indices count as lost until retention removes them, which it does only after the hold.
+  await transaction(product.db, placeHold);
+  await expect.poll(() => releaseRestored(product.db)).toContain("The hold has ended.");
 
   await repair();
   expect((await untilCompleted(clients, name)).counts).toMatchObject({ events: 2n, unstoredRecords: 0n });
