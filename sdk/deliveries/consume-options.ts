@@ -1,6 +1,7 @@
 import { CONSUMER_TEXT_RULE, isConsumerText } from "../../lib/core/subscriptions/consumer.ts";
 import { HOUR_MS } from "../../lib/core/time-units.ts";
-import { checkKeys, checkNumber } from "../checks.ts";
+import { checkNumber } from "../check-number.ts";
+import { checkKeys } from "../checks.ts";
 import type { Inbox } from "../inbox/inbox.ts";
 import { type WeirError } from "../rpc/error.ts";
 import { type ConsumedDelivery } from "./handler.ts";

@@ -1,6 +1,7 @@
 import { DAY_MS } from "../../lib/core/time-units.ts";
 import { brand } from "../brand.ts";
-import { checkKeys, checkNumber } from "../checks.ts";
+import { checkNumber } from "../check-number.ts";
+import { checkKeys } from "../checks.ts";
 import { type TemporalTime, toTimestamp } from "../instant.ts";
 
 const MAX_DELAY_MS = DAY_MS;

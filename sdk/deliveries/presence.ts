@@ -2,7 +2,7 @@ import { ConnectError } from "@connectrpc/connect";
 import { INSTANCE_HEADER } from "../../lib/core/subscriptions/consumer.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
-import { pause } from "../timers.ts";
+import { pause } from "../waits.ts";
 import { VERSION } from "../version.ts";
 import { type LeaseOptions } from "./leases/leases.ts";
 

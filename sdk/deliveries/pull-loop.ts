@@ -4,7 +4,7 @@ import { HOUR_MS } from "../../lib/core/time-units.ts";
 import { type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
 import { backoffMs } from "../rpc/retry.ts";
-import { pause } from "../timers.ts";
+import { pause } from "../waits.ts";
 import { type CallTimes } from "./leases/lease.ts";
 import { type LeaseOptions } from "./leases/leases.ts";
 import { type Presence } from "./presence.ts";

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
-import { pause } from "../timers.ts";
+import { pause } from "../waits.ts";
 import { type Lease } from "./leases/lease.ts";
 import { createScheduler, type SchedulerOptions } from "./scheduler.ts";
 import { type Task } from "./task.ts";

@@ -1,4 +1,5 @@
-import { MAX_TIMER_MS, pause, type Timer } from "../timers.ts";
+import { MAX_TIMER_MS, type Timer } from "../timers.ts";
+import { pause } from "../waits.ts";
 import { createBatchSizer } from "./batch-size.ts";
 import { type EventLoopWatch } from "./event-loop.ts";
 import { type LeaseKeeper } from "./leases/leases.ts";

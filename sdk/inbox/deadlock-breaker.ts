@@ -1,4 +1,4 @@
-import { within } from "../timers.ts";
+import { within } from "../waits.ts";
 import type { Driver } from "./driver.ts";
 import type { FairSemaphore, Requester } from "./fair-semaphore.ts";
 import { probePool } from "./pool-probe.ts";

@@ -1,5 +1,5 @@
 import { isDeliveryOutcome, MarkedWithoutWork } from "../deliveries/errors.ts";
-import { pause, within } from "../timers.ts";
+import { pause, within } from "../waits.ts";
 import type { Connection, Driver } from "./driver.ts";
 import type { Attempt } from "./handling.ts";
 import { CLOSE_WAIT_MS } from "./idle-timeouts.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { pause } from "../timers.ts";
+import { pause } from "../waits.ts";
 import { FairSemaphore, type Requester } from "./fair-semaphore.ts";
 
 /** A semaphore whose running consumers have these names. */

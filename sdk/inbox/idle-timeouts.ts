@@ -1,5 +1,5 @@
 import { hasSqlState } from "../deliveries/describe-error.ts";
-import { pause } from "../timers.ts";
+import { pause } from "../waits.ts";
 import type { Connection, Run } from "./driver.ts";
 
 /** The SQLSTATE with which `idle_session_timeout` ends a session. */

@@ -1,6 +1,6 @@
 import type { ReturnedFailure } from "../deliveries/returned.ts";
 import { queryText, type Statement } from "../outbox-transaction.ts";
-import { pause, within } from "../timers.ts";
+import { pause, within } from "../waits.ts";
 import { queryAfterEnd } from "./query-after-end.ts";
 import { type Mark, type RunningHandler, SHARED_CONNECTION, trackHandler } from "./running-handlers.ts";
 import { OUTCOMES } from "./shared-sql.ts";

@@ -1,4 +1,4 @@
-import { within } from "../timers.ts";
+import { within } from "../waits.ts";
 import type { Driver } from "./driver.ts";
 
 /** What {@link probePool} asks of a pool. */

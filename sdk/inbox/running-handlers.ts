@@ -1,5 +1,5 @@
 import type { Transaction } from "../outbox-transaction.ts";
-import { within } from "../timers.ts";
+import { within } from "../waits.ts";
 import { MARK_WAIT_MS } from "./statements.ts";
 
 // Lets `markHandled` and `consume` see what the other has done.

@@ -3,7 +3,7 @@ import { ReleaseDelivery } from "../deliveries/errors.ts";
 import { warnOnce } from "../logger.ts";
 import { queryText, type Statement } from "../outbox-transaction.ts";
 import type { OutboxOptions } from "../outbox/checker.ts";
-import { within } from "../timers.ts";
+import { within } from "../waits.ts";
 import { connectionLimitOf } from "./connection-limit.ts";
 import type { Holder } from "./deadlock-breaker.ts";
 import type { Connection, Driver } from "./driver.ts";

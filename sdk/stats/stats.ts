@@ -14,7 +14,7 @@ import {
 import { startCall, TRUNCATED } from "../rpc/call.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
-import { pause } from "../timers.ts";
+import { pause } from "../waits.ts";
 import { StatsError } from "./stats-error.ts";
 import { localTimeZone, type TimeZone } from "./time-zone.ts";
 import { type Stats, type StatsQuery, type StatsTotals } from "./types.ts";

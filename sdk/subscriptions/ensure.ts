@@ -1,5 +1,6 @@
 import { type CallOptions, type Client, Code, ConnectError } from "@connectrpc/connect";
-import { checkKeys, checkNumber } from "../checks.ts";
+import { checkNumber } from "../check-number.ts";
+import { checkKeys } from "../checks.ts";
 import type {
   GetSubscriptionResponse,
   Subscription,
@@ -9,7 +10,7 @@ import { log, warnOnce } from "../logger.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import type { ClientOptions } from "../rpc/transport.ts";
-import { pause } from "../timers.ts";
+import { pause } from "../waits.ts";
 import { type Declaration, findDifferences } from "./declaration.ts";
 
 /** Options of `ensureSubscription`. */

@@ -15,7 +15,7 @@ import {
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import { TailError } from "./tail-error.ts";
 import { readTailStream } from "./stream.ts";
-import { pause } from "../timers.ts";
+import { pause } from "../waits.ts";
 
 /** The filter, starting point and callbacks of a tail. */
 export interface TailOptions {

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { postgresOwner } from "../../dev/database/owner.ts";
 import { createInbox, markHandled } from "../../sdk/outbox.ts";
-import { within } from "../../sdk/timers.ts";
+import { within } from "../../sdk/waits.ts";
 import { createCertificate } from "../support/certificate.ts";
 import {
   createServiceFolder,

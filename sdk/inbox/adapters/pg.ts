@@ -1,6 +1,6 @@
 import { hasSqlState } from "../../deliveries/describe-error.ts";
 import { queryText } from "../../outbox-transaction.ts";
-import { within } from "../../timers.ts";
+import { within } from "../../waits.ts";
 import type { Driver, ExtraConnection } from "../driver.ts";
 import { DEFAULT_RULES } from "../guard-rules.ts";
 import type { Guard } from "../guard.ts";

@@ -1,5 +1,5 @@
 import { hasSqlState } from "../../deliveries/describe-error.ts";
-import { pause } from "../../timers.ts";
+import { pause } from "../../waits.ts";
 import type { Run } from "../driver.ts";
 
 // The adapter for postgres.js. Tested with 3.4 and 4.4.

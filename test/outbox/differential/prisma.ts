@@ -1,4 +1,4 @@
-import { within } from "../../../sdk/timers.ts";
+import { within } from "../../../sdk/waits.ts";
 import { generatePrismaClient } from "../../support/outbox/prisma-client.ts";
 import { giveUp, pgOptions, type Service, type Setting, template, type Untyped } from "./service.ts";
 

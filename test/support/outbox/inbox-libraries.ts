@@ -8,7 +8,7 @@ import type postgres from "postgres";
 import type { DataSource, EntityManager } from "typeorm";
 
 import { createInbox, type Inbox } from "../../../sdk/outbox.ts";
-import { within } from "../../../sdk/timers.ts";
+import { within } from "../../../sdk/waits.ts";
 import { generatePrismaClient } from "./prisma-client.ts";
 
 /** A row of the table `work`. */
