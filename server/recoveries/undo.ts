@@ -50,7 +50,8 @@ export async function warnOfPartialUndo(
   if (!undoes || filter !== "") return [];
   const { cancelled = 0n } = (await getRecovery(db, { subscription, id: undoes, restriction })) ?? {};
   if (cancelled <= restored) return [];
-  const [leftOut, all] = [cancelled - restored, cancelled].map((count) => count.toLocaleString("en-US"));
+  const leftOut = (cancelled - restored).toLocaleString("en-US");
+  const all = cancelled.toLocaleString("en-US");
   return [
     `The undo leaves out ${leftOut} of the ${all} cancelled deliveries. Those were retried since, or can no longer be sent, for example because their events were erased or have expired.`,
   ];
