@@ -45,34 +45,38 @@ function verifies(secret: string, { body, headers }: Received): boolean {
 }
 
 describe("signatures", () => {
-  it("verify with standardwebhooks and svix, under both secrets during a rotation", async () => {
-    await using receiver = await startReceiver();
-    const hook = await fixture.webhook({ url: receiver.url });
-    const deliver = async (id: string) => {
-      await hook.publish(id);
-      await hook.until(id, "DELIVERED");
-      return receiver.requests.at(-1)!;
-    };
-    const first = await deliver("a");
-    const sentAt = Date.now();
-    const { secret: second, oldKeyExpireTime } = await api().rotateSecret({ name: hook.name });
-    // By default, the old secret stays valid for 24 hours.
-    const rotatedAt = timestampMs(oldKeyExpireTime!) - 24 * 3_600_000;
-    expect(rotatedAt).toBeGreaterThanOrEqual(sentAt);
-    expect(rotatedAt).toBeLessThanOrEqual(Date.now());
-    const during = await deliver("b");
-    const { secret: third } = await api().rotateSecret({ name: hook.name, overlap: millis(0) });
-    const after = await deliver("c");
+  it(
+    "verify with standardwebhooks and svix, under both secrets during a rotation",
+    { tags: "slow" },
+    async () => {
+      await using receiver = await startReceiver();
+      const hook = await fixture.webhook({ url: receiver.url });
+      const deliver = async (id: string) => {
+        await hook.publish(id);
+        await hook.until(id, "DELIVERED");
+        return receiver.requests.at(-1)!;
+      };
+      const first = await deliver("a");
+      const sentAt = Date.now();
+      const { secret: second, oldKeyExpireTime } = await api().rotateSecret({ name: hook.name });
+      // By default, the old secret stays valid for 24 hours.
+      const rotatedAt = timestampMs(oldKeyExpireTime!) - 24 * 3_600_000;
+      expect(rotatedAt).toBeGreaterThanOrEqual(sentAt);
+      expect(rotatedAt).toBeLessThanOrEqual(Date.now());
+      const during = await deliver("b");
+      const { secret: third } = await api().rotateSecret({ name: hook.name, overlap: millis(0) });
+      const after = await deliver("c");
 
-    const results = [first, during, after].map((request) =>
-      [hook.secret, second, third].map((secret) => verifies(secret, request)),
-    );
-    expect(results).toEqual([
-      [true, false, false],
-      [true, true, false],
-      [false, false, true],
-    ]);
-  });
+      const results = [first, during, after].map((request) =>
+        [hook.secret, second, third].map((secret) => verifies(secret, request)),
+      );
+      expect(results).toEqual([
+        [true, false, false],
+        [true, true, false],
+        [false, false, true],
+      ]);
+    },
+  );
 
   it("verify with the Ed25519 public key, and the private key is never returned", async () => {
     await using receiver = await startReceiver();

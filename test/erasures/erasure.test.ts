@@ -297,45 +297,49 @@ describe("a marker that is erased", () => {
   });
 });
 
-test("the outbox entries that repeat an event after its erasure are deleted, and no others", async () => {
-  const source = "/rerun";
-  async function relay(...events: Parameters<typeof record>[1][]): Promise<void> {
-    for (const event of events) await record(shop.app, { ...event, source });
-    await until(async () => (await shop.owner.query("select from weir.outbox")).rowCount === 0);
-    const plan = () => clients.erasures.startErasure({ filter: "id = none" });
-    await until(async () => (await plan()).erasure!.counts!.unstoredRecords === 0n);
-  }
-  const published = async () =>
-    (await shop.owner.query("select * from weir.published where source = $1 order by seq", [source])).rows;
-  const erased = { id: "gone", time: TIME, extensions: { weiridempotencykey: "k1" } };
-  const kept = { id: "stays", time: TIME, extensions: { weiridempotencykey: "k2" } };
-  const conflict = { id: "gone", time: TIME, extensions: { tenant: "acme" } };
-  await relay(erased, kept);
-  await erase(clients, "id = gone");
-  await relay(erased, { id: "by-key", extensions: erased.extensions }, conflict, {
-    id: "of-kept",
-    extensions: kept.extensions,
-  });
+test(
+  "the outbox entries that repeat an event after its erasure are deleted, and no others",
+  { tags: "slow" },
+  async () => {
+    const source = "/rerun";
+    async function relay(...events: Parameters<typeof record>[1][]): Promise<void> {
+      for (const event of events) await record(shop.app, { ...event, source });
+      await until(async () => (await shop.owner.query("select from weir.outbox")).rowCount === 0);
+      const plan = () => clients.erasures.startErasure({ filter: "id = none" });
+      await until(async () => (await plan()).erasure!.counts!.unstoredRecords === 0n);
+    }
+    const published = async () =>
+      (await shop.owner.query("select * from weir.published where source = $1 order by seq", [source])).rows;
+    const erased = { id: "gone", time: TIME, extensions: { weiridempotencykey: "k1" } };
+    const kept = { id: "stays", time: TIME, extensions: { weiridempotencykey: "k2" } };
+    const conflict = { id: "gone", time: TIME, extensions: { tenant: "acme" } };
+    await relay(erased, kept);
+    await erase(clients, "id = gone");
+    await relay(erased, { id: "by-key", extensions: erased.extensions }, conflict, {
+      id: "of-kept",
+      extensions: kept.extensions,
+    });
 
-  const options = {
-    applicationName: "test",
-    poolSize: 1,
-    connectTimeoutMs: 30_000,
-    timeoutMs: 30_000,
-    log: silentLogger,
-  };
-  await using failing = openOutboxDatabase({ ...options, id: "failing", url: `${shop.relayUrl}_gone` });
-  await using outbox = openOutboxDatabase({ ...options, id: "shop", url: shop.relayUrl });
-  const outboxes = new Map([failing, outbox].map((each) => [each.id, each]));
-  await createRepeatCleanup({ db, outboxes, log: silentLogger }, 3_600_000)(new AbortController().signal);
-  const others = [{ id: "stays" }, { id: "gone", extensions: conflict.extensions }, { id: "of-kept" }];
-  expect(await published()).toMatchObject(others);
+    const options = {
+      applicationName: "test",
+      poolSize: 1,
+      connectTimeoutMs: 30_000,
+      timeoutMs: 30_000,
+      log: silentLogger,
+    };
+    await using failing = openOutboxDatabase({ ...options, id: "failing", url: `${shop.relayUrl}_gone` });
+    await using outbox = openOutboxDatabase({ ...options, id: "shop", url: shop.relayUrl });
+    const outboxes = new Map([failing, outbox].map((each) => [each.id, each]));
+    await createRepeatCleanup({ db, outboxes, log: silentLogger }, 3_600_000)(new AbortController().signal);
+    const others = [{ id: "stays" }, { id: "gone", extensions: conflict.extensions }, { id: "of-kept" }];
+    expect(await published()).toMatchObject(others);
 
-  // A worker that starts catches up on what came while none was running.
-  await relay({ id: "long-ago", extensions: erased.extensions });
-  await db.pool.query(
-    "update events.duplicate set recorded_at = now() - interval '1 day' where id = 'long-ago'",
-  );
-  await fixture.weir.startWorker({ WEIR_OUTBOXES: `shop=${shop.relayUrl}` });
-  await expect.poll(published, { timeout: 30_000 }).toMatchObject(others);
-});
+    // A worker that starts catches up on what came while none was running.
+    await relay({ id: "long-ago", extensions: erased.extensions });
+    await db.pool.query(
+      "update events.duplicate set recorded_at = now() - interval '1 day' where id = 'long-ago'",
+    );
+    await fixture.weir.startWorker({ WEIR_OUTBOXES: `shop=${shop.relayUrl}` });
+    await expect.poll(published, { timeout: 30_000 }).toMatchObject(others);
+  },
+);

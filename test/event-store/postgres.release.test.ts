@@ -1,3 +1,3 @@
 import { testPostgresStore } from "./postgres/conformance.suite.ts";
 
-testPostgresStore(1);
+testPostgresStore("all", 1);

@@ -1,4 +1,4 @@
 import { testPostgresStore } from "./postgres/conformance.suite.ts";
 
 // The release tier tries more of the random cases.
-testPostgresStore(0.05);
+testPostgresStore("main", 0.05);

@@ -86,24 +86,28 @@ test("recovery is logged when a record is acknowledged, not when the queue merel
 test.each([
   ["waits for a new leader", NOT_LEADER, "acknowledged"],
   ["is refused at once if replicas are missing", NOT_ENOUGH_REPLICAS, "refused"],
-] as const)("after more than a second of failed attempts, a new record %s", async (_, failure, outcome) => {
-  let errorCode: number = failure;
-  let attempts = 0;
-  const session: ProduceSession = {
-    connect: async () => {},
-    produceRequests: 1,
-    async send() {
-      attempts += 1;
-      const partitions = [{ partition: 0, errorCode, baseOffset: errorCode === 0 ? 7n : -1n }];
-      return { partitions, wasRetried: false };
-    },
-    destroy: () => {},
-  };
-  await using producer = openProducer(session);
-  const first = producer.publish(RECORD);
-  // The pauses before the fifth attempt add up to at least 1.2 s.
-  await expect.poll(() => attempts, { timeout: 5_000 }).toBeGreaterThanOrEqual(5);
-  const second = producer.publish(RECORD);
-  errorCode = 0;
-  expect(await Promise.all([first, second])).toMatchObject([{ outcome: "acknowledged" }, { outcome }]);
-});
+] as const)(
+  "after more than a second of failed attempts, a new record %s",
+  { tags: "slow" },
+  async (_, failure, outcome) => {
+    let errorCode: number = failure;
+    let attempts = 0;
+    const session: ProduceSession = {
+      connect: async () => {},
+      produceRequests: 1,
+      async send() {
+        attempts += 1;
+        const partitions = [{ partition: 0, errorCode, baseOffset: errorCode === 0 ? 7n : -1n }];
+        return { partitions, wasRetried: false };
+      },
+      destroy: () => {},
+    };
+    await using producer = openProducer(session);
+    const first = producer.publish(RECORD);
+    // The pauses before the fifth attempt add up to at least 1.2 s.
+    await expect.poll(() => attempts, { timeout: 5_000 }).toBeGreaterThanOrEqual(5);
+    const second = producer.publish(RECORD);
+    errorCode = 0;
+    expect(await Promise.all([first, second])).toMatchObject([{ outcome: "acknowledged" }, { outcome }]);
+  },
+);

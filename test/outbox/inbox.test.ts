@@ -130,6 +130,7 @@ it("refuses a handler's own mark of the event that its inbox has marked, but not
 
 it.runIf(hasHistory())(
   "works with the schema of 0.12.0, and keeps its rows through the upgrade",
+  { tags: "slow" },
   async () => {
     using released = await checkOutReleased(RELEASES["0.12.0"]);
     const old = await import(libraryFile(released.root, "core/outbox/install-sql.ts"));
@@ -148,5 +149,4 @@ it.runIf(hasHistory())(
     ]);
     await expect(consume("b", "2")).rejects.toMatchObject({ reason: "NAME_IN_USE" });
   },
-  60_000,
 );

@@ -85,20 +85,24 @@ test("the steps have a short form for a restore without lost changes, unless the
   expect(report).not.toContain("Start Weir");
 });
 
-test("a long list becomes one erasure, and cancelling it does not allow the release", async () => {
-  const items = Array.from({ length: 10_001 }, (_, id) => item(id));
-  await holdRestored(suite.db, items);
-  expect(
-    await rowsOf(`select count(*)::int, max(item.id) = max(last_item) as "isCovered"
+test(
+  "a long list becomes one erasure, and cancelling it does not allow the release",
+  { tags: "slow" },
+  async () => {
+    const items = Array.from({ length: 10_001 }, (_, id) => item(id));
+    await holdRestored(suite.db, items);
+    expect(
+      await rowsOf(`select count(*)::int, max(item.id) = max(last_item) as "isCovered"
       from admin.erased_item as item join admin.erasure on erasure.id = item.erasure`),
-  ).toEqual([{ count: 10_001, isCovered: true }]);
-  await expect(releaseRestored(suite.db)).rejects.toThrow("has not completed");
+    ).toEqual([{ count: 10_001, isCovered: true }]);
+    await expect(releaseRestored(suite.db)).rejects.toThrow("has not completed");
 
-  await cancelErasure(suite.db, (await findHold(suite.db.pool))!.erasure!);
-  await rowsOf("update admin.erasure set erased_item = last_item");
-  await holdRestored(suite.db, []);
-  await expect(releaseRestored(suite.db)).rejects.toThrow(/was cancelled.*restore --erased FILE/);
-});
+    await cancelErasure(suite.db, (await findHold(suite.db.pool))!.erasure!);
+    await rowsOf("update admin.erasure set erased_item = last_item");
+    await holdRestored(suite.db, []);
+    await expect(releaseRestored(suite.db)).rejects.toThrow(/was cancelled.*restore --erased FILE/);
+  },
+);
 
 test("a worker that was already sending loses its lease, and gets none until the release", async () => {
   const key = await webhookWith("0");

@@ -196,7 +196,7 @@ describe("streamEvents", () => {
     }
   }
 
-  test("keeps within the server's credit, and ignores the client's timeout", async () => {
+  test("keeps within the server's credit, and ignores the client's timeout", { tags: "slow" }, async () => {
     const hasty = createWeirClient({ baseUrl: weir.baseUrl, token: () => weir.token(), timeoutMs: 1 });
     expect(await stream(requests(2 * STREAM_WINDOW), hasty)).toEqual({ receipts: 2 * STREAM_WINDOW });
   });
@@ -290,7 +290,7 @@ describe("ensureSubscription", () => {
     [id, warnings, client] = [`declared-${randomUUID()}`, [], connect()];
   });
 
-  test("ten replicas create one subscription, and update it once", async () => {
+  test("ten replicas create one subscription, and update it once", { tags: "slow" }, async () => {
     for (const description of ["old", "new"]) {
       const options = { update: description === "new" };
       const all = await Promise.all(

@@ -26,7 +26,7 @@ test("on Node.js, an https URL for a server without TLS gets advice", async () =
   expect(error).toMatchObject({ message: expect.stringContaining("begin the URL with http://") });
 });
 
-test("a consumer logs an outage, but not each failed pull", async () => {
+test("a consumer logs an outage, but not each failed pull", { tags: "slow" }, async () => {
   const log = vi.spyOn(console, "error").mockImplementation(() => {});
   onTestFinished(() => log.mockRestore());
   const stop = new AbortController();

@@ -113,18 +113,22 @@ test("an undecodable record becomes a dead letter in the documented format, and 
   expect(await worker.metric('weir_dead_letters_total{reason="INVALID_ATTRIBUTES"}')).toBe(1);
 });
 
-test("a record with one invalid attribute is indexed by the others without reconciliation", async () => {
-  await using fixture = await openWorkerFixture();
-  await fixture.publish(foreign(fixture, { headers: [...CE, ["ce_time", text("yesterday")]] }));
-  await using _worker = fixture.work();
-  await expect.poll(() => fixture.checkpoint(0), soon).toBe(1n);
-  const { rows } = await fixture.db.pool.query("select reason, source, id, type from consumer.dead_letter");
-  expect(rows).toEqual([
-    { reason: "INVALID_ATTRIBUTES", source: "/test", id: "1", type: "com.example.test" },
-  ]);
-});
+test(
+  "a record with one invalid attribute is indexed by the others without reconciliation",
+  { tags: "slow" },
+  async () => {
+    await using fixture = await openWorkerFixture();
+    await fixture.publish(foreign(fixture, { headers: [...CE, ["ce_time", text("yesterday")]] }));
+    await using _worker = fixture.work();
+    await expect.poll(() => fixture.checkpoint(0), soon).toBe(1n);
+    const { rows } = await fixture.db.pool.query("select reason, source, id, type from consumer.dead_letter");
+    expect(rows).toEqual([
+      { reason: "INVALID_ATTRIBUTES", source: "/test", id: "1", type: "com.example.test" },
+    ]);
+  },
+);
 
-test("a batch of only poison records advances the checkpoint", async () => {
+test("a batch of only poison records advances the checkpoint", { tags: "slow" }, async () => {
   await using fixture = await openWorkerFixture();
   await fixture.publish(foreign(fixture, {}), foreign(fixture, {}), foreign(fixture, {}));
   await using _worker = fixture.work();
@@ -134,43 +138,47 @@ test("a batch of only poison records advances the checkpoint", async () => {
   expect(await fixture.read(fixture.deadLetters)).toHaveLength(3);
 });
 
-test("only the records that PostgreSQL rejects are dead-lettered, and the rest of their batch is stored", async () => {
-  await using fixture = await openWorkerFixture();
-  const good = eventRecords(fixture, 60);
-  // Random text does not compress enough to fit in an index entry.
-  const tooWide = (): OutgoingRecord =>
-    eventRecord(fixture, accepted({ source: `/${randomBytes(6_000).toString("hex")}` }));
-  const [one, other] = [tooWide(), tooWide()];
-  await fixture.publish(
-    ...good.slice(0, 17),
-    one,
-    ...good.slice(17, 40),
-    foreign(fixture, {}),
-    other,
-    ...good.slice(40),
-  );
-  await using worker = fixture.work();
-  await expect.poll(() => fixture.committed(0), soon).toBe(63n);
-  expect(await fixture.checkpoint(0)).toBe(63n);
-  expect(await fixture.rows()).toBe(60);
+test(
+  "only the records that PostgreSQL rejects are dead-lettered, and the rest of their batch is stored",
+  { tags: "slow" },
+  async () => {
+    await using fixture = await openWorkerFixture();
+    const good = eventRecords(fixture, 60);
+    // Random text does not compress enough to fit in an index entry.
+    const tooWide = (): OutgoingRecord =>
+      eventRecord(fixture, accepted({ source: `/${randomBytes(6_000).toString("hex")}` }));
+    const [one, other] = [tooWide(), tooWide()];
+    await fixture.publish(
+      ...good.slice(0, 17),
+      one,
+      ...good.slice(17, 40),
+      foreign(fixture, {}),
+      other,
+      ...good.slice(40),
+    );
+    await using worker = fixture.work();
+    await expect.poll(() => fixture.committed(0), soon).toBe(63n);
+    expect(await fixture.checkpoint(0)).toBe(63n);
+    expect(await fixture.rows()).toBe(60);
 
-  const letters = (await fixture.read(fixture.deadLetters)).map(
-    ({ value }) => (JSON.parse(String(value)) as { data: Letter }).data,
-  );
-  const unpersistable = letters.filter(({ reason }) => reason === "UNPERSISTABLE");
-  expect(unpersistable.map(({ offset }) => offset)).toEqual([17, 42]);
-  expect(unpersistable.map(({ value, headers }) => ({ value, headers }))).toEqual(
-    [one, other].map(asReceived).map(({ value, headers }) => ({
-      value: base64(value),
-      headers: headers.map(([name, content]) => [name, base64(content)]),
-    })),
-  );
-  expect(unpersistable[0]!.detail).toMatch(/^PostgreSQL rejected it: index row/);
-  expect(letters).toHaveLength(3);
-  expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(3);
-  expect(await worker.metric('weir_persist_records_total{outcome="written"}')).toBe(60);
-  expect(await worker.metric('weir_persist_records_total{outcome="duplicate"}')).toBe(0);
-});
+    const letters = (await fixture.read(fixture.deadLetters)).map(
+      ({ value }) => (JSON.parse(String(value)) as { data: Letter }).data,
+    );
+    const unpersistable = letters.filter(({ reason }) => reason === "UNPERSISTABLE");
+    expect(unpersistable.map(({ offset }) => offset)).toEqual([17, 42]);
+    expect(unpersistable.map(({ value, headers }) => ({ value, headers }))).toEqual(
+      [one, other].map(asReceived).map(({ value, headers }) => ({
+        value: base64(value),
+        headers: headers.map(([name, content]) => [name, base64(content)]),
+      })),
+    );
+    expect(unpersistable[0]!.detail).toMatch(/^PostgreSQL rejected it: index row/);
+    expect(letters).toHaveLength(3);
+    expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(3);
+    expect(await worker.metric('weir_persist_records_total{outcome="written"}')).toBe(60);
+    expect(await worker.metric('weir_persist_records_total{outcome="duplicate"}')).toBe(0);
+  },
+);
 
 /** The record of an event, and those of `count` different events with its identity. */
 function conflicting(fixture: WorkerFixture, count: number): OutgoingRecord[] {
@@ -180,31 +188,35 @@ function conflicting(fixture: WorkerFixture, count: number): OutgoingRecord[] {
   );
 }
 
-test("conflicts are dead letters before the checkpoint passes them, are logged once, and stay as they are in a rewind", async () => {
-  await using fixture = await openWorkerFixture();
-  await fixture.publish(...conflicting(fixture, 150), ...eventRecords(fixture, 1));
-  {
-    await using failing = fixture.work({ deadLetters: "missing", publishTimeoutMs: 100 });
-    await expect
-      .poll(() => failing.metric('weir_persist_batches_total{outcome="failed"}'), soon)
-      .toBeGreaterThan(0);
-    expect([(await fixture.checkpoint(0)) ?? 0n, await fixture.rows()]).toEqual([0n, 0]);
-  }
-  {
-    await using worker = fixture.work();
-    await expect.poll(() => fixture.committed(0), soon).toBe(152n);
-    expect(await worker.metric('weir_persist_records_total{outcome="conflict"}')).toBe(150);
-    expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(0);
-    expect(await worker.metric('weir_dead_letters_total{reason="CONFLICT"}')).toBe(150);
-    expect(worker.log.lines.filter(([level]) => level === "warn")).toMatchObject([
-      ["warn", expect.stringContaining("same identity"), { conflicts: 150, deadLetters: 150 }],
-    ]);
-  }
-  await fixture.db.pool.query("update consumer.checkpoint set next_offset = 0");
-  await using _again = fixture.work();
-  await expect.poll(() => fixture.checkpoint(0), soon).toBe(152n);
-  expect([await fixture.rows(), (await fixture.read(fixture.deadLetters)).length]).toEqual([2, 150]);
-});
+test(
+  "conflicts are dead letters before the checkpoint passes them, are logged once, and stay as they are in a rewind",
+  { tags: "slow" },
+  async () => {
+    await using fixture = await openWorkerFixture();
+    await fixture.publish(...conflicting(fixture, 150), ...eventRecords(fixture, 1));
+    {
+      await using failing = fixture.work({ deadLetters: "missing", publishTimeoutMs: 100 });
+      await expect
+        .poll(() => failing.metric('weir_persist_batches_total{outcome="failed"}'), soon)
+        .toBeGreaterThan(0);
+      expect([(await fixture.checkpoint(0)) ?? 0n, await fixture.rows()]).toEqual([0n, 0]);
+    }
+    {
+      await using worker = fixture.work();
+      await expect.poll(() => fixture.committed(0), soon).toBe(152n);
+      expect(await worker.metric('weir_persist_records_total{outcome="conflict"}')).toBe(150);
+      expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(0);
+      expect(await worker.metric('weir_dead_letters_total{reason="CONFLICT"}')).toBe(150);
+      expect(worker.log.lines.filter(([level]) => level === "warn")).toMatchObject([
+        ["warn", expect.stringContaining("same identity"), { conflicts: 150, deadLetters: 150 }],
+      ]);
+    }
+    await fixture.db.pool.query("update consumer.checkpoint set next_offset = 0");
+    await using _again = fixture.work();
+    await expect.poll(() => fixture.checkpoint(0), soon).toBe(152n);
+    expect([await fixture.rows(), (await fixture.read(fixture.deadLetters)).length]).toEqual([2, 150]);
+  },
+);
 
 interface Letter {
   readonly reason: DeadLetterReason;

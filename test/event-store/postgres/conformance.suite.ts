@@ -3,14 +3,15 @@ import { beforeAll } from "vitest";
 import { type Database } from "#postgres/db/pool.ts";
 import { createEventStore, SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
 
+import { type StoreUnderTest } from "../../support/event-store/fixture.ts";
 import { openDatabase, useDatabase } from "../../support/postgres/fixture.ts";
 import { storeMaintenance } from "../../support/persist.ts";
-import { testEventStore } from "../conformance.suite.ts";
+import { type Parts, testEventStore } from "../conformance.suite.ts";
 
 const MIN_EVENTS = 70;
 
-/** Defines the conformance suite on PostgreSQL, with this share of its random cases. */
-export function testPostgresStore(share: number): void {
+/** Defines these parts of the conformance suite on PostgreSQL, with this share of their random cases. */
+export function testPostgresStore(parts: Parts, share: number): void {
   const suite = useDatabase();
   let searching: Database;
   beforeAll(async () => {
@@ -20,7 +21,7 @@ export function testPostgresStore(share: number): void {
     return () => searching[Symbol.asyncDispose]();
   });
 
-  testEventStore({
+  const subject: StoreUnderTest = {
     get db() {
       return suite.db;
     },
@@ -36,5 +37,6 @@ export function testPostgresStore(share: number): void {
     clear: async () =>
       void (await suite.db.pool.query("delete from events.event; delete from events.timeless_key")),
     optimize: async () => void (await suite.db.pool.query("analyze events.event")),
-  });
+  };
+  testEventStore(subject, parts);
 }

@@ -232,17 +232,19 @@ test("listeners share one connection, hear only their own channel, and all resum
   await expect.poll(connections).toBe(0);
 });
 
-test.concurrent("the probe times out on a server that accepts connections but never responds", async ({
-  expect,
-}) => {
-  const server = createServer(() => {}).listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as { port: number };
-  await using db = openDatabase(`postgres://weir:weir@127.0.0.1:${port}/weir`, { connectTimeoutMs: 300 });
-  expect((await probe(db))?.text).toMatch(/is unavailable: .*timeout/);
-  expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
-  server.close();
-});
+test.concurrent(
+  "the probe times out on a server that accepts connections but never responds",
+  { tags: "slow" },
+  async ({ expect }) => {
+    const server = createServer(() => {}).listen(0, "127.0.0.1");
+    await once(server, "listening");
+    const { port } = server.address() as { port: number };
+    await using db = openDatabase(`postgres://weir:weir@127.0.0.1:${port}/weir`, { connectTimeoutMs: 300 });
+    expect((await probe(db))?.text).toMatch(/is unavailable: .*timeout/);
+    expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
+    server.close();
+  },
+);
 
 test.concurrent("the client times out if the server stops responding during a statement", async ({
   expect,

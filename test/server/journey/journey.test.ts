@@ -127,50 +127,54 @@ describe("a journey", () => {
     }
   });
 
-  test("follows a dead letter through every allowed replay, with who requested each and how", async () => {
-    const position = await send({ source: "/b", id: "spent", type: "com.example.unlucky" });
-    const name = "events/%2Fb:spent";
-    await untilLines(name, 2);
-    const bob = createClients(suite.weir.baseUrl, await suite.weir.token({ sub: "bob" }));
-    for (const attempt of [1, 2, 3]) {
-      const { stations } = await journeyOf(suite.clients, { name });
-      const last = stations.at(-1)!.station;
-      if (last.case !== "deadLettered") throw new Error("The last station is not a dead letter.");
-      await bob.deadLetters.replayDeadLetters({ names: [last.value.deadLetter], dryRun: false });
-      await untilLines(name, 2 + 2 * attempt);
-    }
-    const { lines, stations, event } = await journeyOf(suite.clients, { name });
-    const at = (index: number): string => positionOf(stations[index]!.position!);
-    expect(lines).toEqual([
-      `accepted ${positionOf(position)} from alice`,
-      `dead-lettered ${positionOf(position)} attempt 0`,
-      ...[1, 2, 3].flatMap((attempt) => [
-        `replayed ${at(2 * attempt)} attempt ${attempt} by bob in auditEntries`,
-        `dead-lettered ${at(2 * attempt)} attempt ${attempt}`,
-      ]),
-    ]);
-    expect(new Set(stations.map((_, index) => at(index))).size).toBe(4);
-    expect(event).toBeUndefined();
-    expect(stations[1]!.station.value).toMatchObject({
-      deadLetter: suite.nameOf(position.offset, position.partition),
-      reason: "UNPERSISTABLE",
-      detail: expect.stringContaining("not yet") as string,
-    });
-    // Each cause names an audit entry that exists.
-    const { auditEntries } = await suite.clients.audit.listAuditEntries({ pageSize: 50 });
-    const causes = stations.flatMap(({ station }) =>
-      station.case === "replayed" ? station.value.cause : [],
-    );
-    expect(causes).toHaveLength(3);
-    for (const cause of causes) {
-      expect(auditEntries.find((entry) => entry.name === cause)).toMatchObject({
-        principal: "bob",
-        method: "weir.admin.v1.DeadLetterAdminService/ReplayDeadLetters",
+  test(
+    "follows a dead letter through every allowed replay, with who requested each and how",
+    { tags: "slow" },
+    async () => {
+      const position = await send({ source: "/b", id: "spent", type: "com.example.unlucky" });
+      const name = "events/%2Fb:spent";
+      await untilLines(name, 2);
+      const bob = createClients(suite.weir.baseUrl, await suite.weir.token({ sub: "bob" }));
+      for (const attempt of [1, 2, 3]) {
+        const { stations } = await journeyOf(suite.clients, { name });
+        const last = stations.at(-1)!.station;
+        if (last.case !== "deadLettered") throw new Error("The last station is not a dead letter.");
+        await bob.deadLetters.replayDeadLetters({ names: [last.value.deadLetter], dryRun: false });
+        await untilLines(name, 2 + 2 * attempt);
+      }
+      const { lines, stations, event } = await journeyOf(suite.clients, { name });
+      const at = (index: number): string => positionOf(stations[index]!.position!);
+      expect(lines).toEqual([
+        `accepted ${positionOf(position)} from alice`,
+        `dead-lettered ${positionOf(position)} attempt 0`,
+        ...[1, 2, 3].flatMap((attempt) => [
+          `replayed ${at(2 * attempt)} attempt ${attempt} by bob in auditEntries`,
+          `dead-lettered ${at(2 * attempt)} attempt ${attempt}`,
+        ]),
+      ]);
+      expect(new Set(stations.map((_, index) => at(index))).size).toBe(4);
+      expect(event).toBeUndefined();
+      expect(stations[1]!.station.value).toMatchObject({
+        deadLetter: suite.nameOf(position.offset, position.partition),
+        reason: "UNPERSISTABLE",
+        detail: expect.stringContaining("not yet") as string,
       });
-    }
-  }, 60_000);
+      // Each cause names an audit entry that exists.
+      const { auditEntries } = await suite.clients.audit.listAuditEntries({ pageSize: 50 });
+      const causes = stations.flatMap(({ station }) =>
+        station.case === "replayed" ? station.value.cause : [],
+      );
+      expect(causes).toHaveLength(3);
+      for (const cause of causes) {
+        expect(auditEntries.find((entry) => entry.name === cause)).toMatchObject({
+          principal: "bob",
+          method: "weir.admin.v1.DeadLetterAdminService/ReplayDeadLetters",
+        });
+      }
+    },
+  );
 
-  test("follows a redrive to the stored row, starting from either position", async () => {
+  test("follows a redrive to the stored row, starting from either position", { tags: "slow" }, async () => {
     const name = "events/%2Fb:mended";
     const position = await send({ source: "/b", id: "mended", type: "com.example.unlucky" });
     await untilLines(name, 2);
@@ -194,34 +198,38 @@ describe("a journey", () => {
     expect(event!.position).toMatchObject({ offset: row.offset });
     for (const each of [position, row])
       expect((await journeyOf(suite.clients, { name, position: each })).lines).toEqual(expected);
-  }, 60_000);
+  });
 
-  test("of an event without a time shows it stored once, however often and late it is replayed", async () => {
-    const name = "events/%2Fb:timeless";
-    const headers = headersOf({ id: "timeless", source: "/b", type: "com.example.unlucky" });
-    // Old enough that Kafka would soon delete the replays if they kept this timestamp.
-    const timestamp = Date.now() - 6 * 24 * 3_600_000;
-    const [offset] = await publish(suite.weir, [{ partition: 1, headers, timestamp }]);
-    const replay = async (deadLetter: string, lines: number): Promise<void> => {
-      await suite.clients.deadLetters.replayDeadLetters({ names: [deadLetter], dryRun: false });
-      await untilLines(name, lines);
-    };
-    await untilLines(name, 2);
-    await replay(suite.nameOf(offset!, 1), 4);
-    const second = (await journeyOf(suite.clients, { name })).stations[3]!.position!;
-    await sql(suite.weir, "alter table events.event disable trigger broken");
-    await replay(suite.nameOf(second.offset, 1), 6);
-    await replay(suite.nameOf(second.offset, 1), 8);
-    await sql(suite.weir, "alter table events.event enable trigger broken");
-    const { lines, otherTimes, event } = await journeyOf(suite.clients, { name });
-    expect(lines.map((line) => line.split(" ")[0]).join(" ")).toBe(
-      "accepted dead-lettered replayed dead-lettered replayed stored replayed duplicate",
-    );
-    expect(otherTimes).toEqual([]);
-    expect(Number(event!.receiveTime!.seconds)).toBe(Math.floor(timestamp / 1_000));
-    await sql(suite.weir, "delete from consumer.replay where partition = 1");
-    expect((await journeyOf(suite.clients, { name })).lines.join()).toMatch(/dead-lettered.*dead-lettered/);
-  }, 60_000);
+  test(
+    "of an event without a time shows it stored once, however often and late it is replayed",
+    { tags: "slow" },
+    async () => {
+      const name = "events/%2Fb:timeless";
+      const headers = headersOf({ id: "timeless", source: "/b", type: "com.example.unlucky" });
+      // Old enough that Kafka would soon delete the replays if they kept this timestamp.
+      const timestamp = Date.now() - 6 * 24 * 3_600_000;
+      const [offset] = await publish(suite.weir, [{ partition: 1, headers, timestamp }]);
+      const replay = async (deadLetter: string, lines: number): Promise<void> => {
+        await suite.clients.deadLetters.replayDeadLetters({ names: [deadLetter], dryRun: false });
+        await untilLines(name, lines);
+      };
+      await untilLines(name, 2);
+      await replay(suite.nameOf(offset!, 1), 4);
+      const second = (await journeyOf(suite.clients, { name })).stations[3]!.position!;
+      await sql(suite.weir, "alter table events.event disable trigger broken");
+      await replay(suite.nameOf(second.offset, 1), 6);
+      await replay(suite.nameOf(second.offset, 1), 8);
+      await sql(suite.weir, "alter table events.event enable trigger broken");
+      const { lines, otherTimes, event } = await journeyOf(suite.clients, { name });
+      expect(lines.map((line) => line.split(" ")[0]).join(" ")).toBe(
+        "accepted dead-lettered replayed dead-lettered replayed stored replayed duplicate",
+      );
+      expect(otherTimes).toEqual([]);
+      expect(Number(event!.receiveTime!.seconds)).toBe(Math.floor(timestamp / 1_000));
+      await sql(suite.weir, "delete from consumer.replay where partition = 1");
+      expect((await journeyOf(suite.clients, { name })).lines.join()).toMatch(/dead-lettered.*dead-lettered/);
+    },
+  );
 
   test("includes replays known only from the dead letter's replay count", async () => {
     const name = "events/%2Fb:unnoted";

@@ -192,22 +192,26 @@ describe("TailEvents", () => {
     },
   );
 
-  test.concurrent("sends heartbeats whose cursor is past non-matching events", async ({ expect }) => {
-    await using tail = await openTail(suite.clients, { filter: "type = silent", ...seconds(1) });
-    const { cursor } = tail;
-    const storedAt = Math.floor(Date.now() / 1_000);
-    const [noise] = await suite.store({ type: "noise" });
-    await untilOffset(tail, suite.weir.topic, [0, noise!.position.offset + 1n]);
-    const beat = await tail.heartbeat();
-    expect(Number(beat.time!.seconds)).toBeGreaterThanOrEqual(storedAt);
-    expect(Number(beat.time!.seconds)).toBeLessThanOrEqual(Date.now() / 1_000);
-    expect(beat.cursor).not.toBe(cursor);
-    await using before = await openTail(suite.clients, { start: { case: "cursor", value: cursor } });
-    expect((await before.events(1)).map(positionOf)).toEqual([storedPosition(noise!)]);
-    await using after = await openTail(suite.clients, { start: { case: "cursor", value: beat.cursor } });
-    const [next] = await suite.store({ type: "next" });
-    expect((await after.events(1)).map(positionOf)).toEqual([storedPosition(next!)]);
-  });
+  test.concurrent(
+    "sends heartbeats whose cursor is past non-matching events",
+    { tags: "slow" },
+    async ({ expect }) => {
+      await using tail = await openTail(suite.clients, { filter: "type = silent", ...seconds(1) });
+      const { cursor } = tail;
+      const storedAt = Math.floor(Date.now() / 1_000);
+      const [noise] = await suite.store({ type: "noise" });
+      await untilOffset(tail, suite.weir.topic, [0, noise!.position.offset + 1n]);
+      const beat = await tail.heartbeat();
+      expect(Number(beat.time!.seconds)).toBeGreaterThanOrEqual(storedAt);
+      expect(Number(beat.time!.seconds)).toBeLessThanOrEqual(Date.now() / 1_000);
+      expect(beat.cursor).not.toBe(cursor);
+      await using before = await openTail(suite.clients, { start: { case: "cursor", value: cursor } });
+      expect((await before.events(1)).map(positionOf)).toEqual([storedPosition(noise!)]);
+      await using after = await openTail(suite.clients, { start: { case: "cursor", value: beat.cursor } });
+      const [next] = await suite.store({ type: "next" });
+      expect((await after.events(1)).map(positionOf)).toEqual([storedPosition(next!)]);
+    },
+  );
 
   test("is not blocked by an unrelated open transaction", async () => {
     await using tail = await openTail(suite.clients, { filter: "source = /beside" });
@@ -242,44 +246,48 @@ describe("TailEvents", () => {
     expect((await tail.events(1)).map(positionOf)).toEqual([storedPosition(row)]);
   });
 
-  test("reports a recreated topic to open and reconnecting tails, then streams the new topic from its start", async () => {
-    const filter = "source = /recreated";
-    const own = { source: "/recreated", partition: 8 };
-    await using tail = await openTail(suite.clients, { filter });
-    await suite.store(own, own, own);
-    await tail.events(3);
-    const start = { case: "cursor", value: tail.cursor } as const;
-    await using moved = await openTail(suite.clients, { filter, start, onLag: OnLag.SKIP });
-    // The fix from docs/operating/runbook.md for a partition that FAILED because its topic was recreated.
-    await suite.db.pool.query(
-      `update consumer.checkpoint set next_offset = 0, high_water = 0, generation = generation + 1, log_id = null,
+  test(
+    "reports a recreated topic to open and reconnecting tails, then streams the new topic from its start",
+    { tags: "slow" },
+    async () => {
+      const filter = "source = /recreated";
+      const own = { source: "/recreated", partition: 8 };
+      await using tail = await openTail(suite.clients, { filter });
+      await suite.store(own, own, own);
+      await tail.events(3);
+      const start = { case: "cursor", value: tail.cursor } as const;
+      await using moved = await openTail(suite.clients, { filter, start, onLag: OnLag.SKIP });
+      // The fix from docs/operating/runbook.md for a partition that FAILED because its topic was recreated.
+      await suite.db.pool.query(
+        `update consumer.checkpoint set next_offset = 0, high_water = 0, generation = generation + 1, log_id = null,
         log_since = clock_timestamp() where topic = $1 and partition = 8`,
-      [suite.weir.topic],
-    );
-    const ended = await rejectionOf(tail.next());
-    expect(ended).toMatchObject({ code: Code.OutOfRange, reason: "CURSOR_EXPIRED" });
-    const rejected = await rejectionOf(
-      suite.clients.tail.tailEvents({ start })[Symbol.asyncIterator]().next(),
-    );
-    expect(rejected).toMatchObject({ code: Code.OutOfRange, reason: "CURSOR_EXPIRED" });
-    expect(await moved.next()).toMatchObject({ case: "gap", value: { reason: "EXPIRED" } });
+        [suite.weir.topic],
+      );
+      const ended = await rejectionOf(tail.next());
+      expect(ended).toMatchObject({ code: Code.OutOfRange, reason: "CURSOR_EXPIRED" });
+      const rejected = await rejectionOf(
+        suite.clients.tail.tailEvents({ start })[Symbol.asyncIterator]().next(),
+      );
+      expect(rejected).toMatchObject({ code: Code.OutOfRange, reason: "CURSOR_EXPIRED" });
+      expect(await moved.next()).toMatchObject({ case: "gap", value: { reason: "EXPIRED" } });
 
-    // Reuses the offset of a row from the old topic.
-    const [first] = await suite.store({ ...own, offset: 0n });
-    const starts: TailRequest["start"][] = [
-      { case: "cursor", value: ended.metadata["oldest_cursor"]! },
-      { case: "cursor", value: rejected.metadata["oldest_cursor"]! },
-      { case: "last", value: 10 },
-      { case: "fromTime", value: timestampFromMs(Date.now() - 60_000) },
-    ];
-    expect((await moved.events(1))[0]?.cloudEvent?.id).toBe(first!.event.id);
-    const [second] = await suite.store(own);
-    for (const each of starts) {
-      await using again = await openTail(suite.clients, { filter, start: each! });
-      const ids = (await again.events(2)).map(({ cloudEvent }) => cloudEvent?.id);
-      expect(ids).toEqual([first!.event.id, second!.event.id]);
-    }
-  });
+      // Reuses the offset of a row from the old topic.
+      const [first] = await suite.store({ ...own, offset: 0n });
+      const starts: TailRequest["start"][] = [
+        { case: "cursor", value: ended.metadata["oldest_cursor"]! },
+        { case: "cursor", value: rejected.metadata["oldest_cursor"]! },
+        { case: "last", value: 10 },
+        { case: "fromTime", value: timestampFromMs(Date.now() - 60_000) },
+      ];
+      expect((await moved.events(1))[0]?.cloudEvent?.id).toBe(first!.event.id);
+      const [second] = await suite.store(own);
+      for (const each of starts) {
+        await using again = await openTail(suite.clients, { filter, start: each! });
+        const ids = (await again.events(2)).map(({ cloudEvent }) => cloudEvent?.id);
+        expect(ids).toEqual([first!.event.id, second!.event.id]);
+      }
+    },
+  );
 
   test("sends large events in separate batches", async () => {
     await using tail = await openTail(suite.clients, { filter: "source = /large", withData: true });

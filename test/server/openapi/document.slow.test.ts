@@ -128,43 +128,39 @@ describe("/openapi.json", () => {
   });
 });
 
-it(
-  "has on a server for tenants the methods that a tenant can call, and nothing else",
-  { tags: "slow" },
-  async () => {
-    const env = { WEIR_TENANTS_ONLY: "true", WEIR_JWT_ALGORITHM: "", WEIR_JWT_SECRET: "" };
-    await using server = await startWeir({ databaseUrl: weir.databaseUrl, env });
-    const tenants = await loadReference(server.baseUrl);
-    const { token: secret } = await createTenantClients(weir, "globex", { readOnly: true });
-    const text = JSON.stringify(tenants.document);
+it("has on a server for tenants the methods that a tenant can call, and nothing else", async () => {
+  const env = { WEIR_TENANTS_ONLY: "true", WEIR_JWT_ALGORITHM: "", WEIR_JWT_SECRET: "" };
+  await using server = await startWeir({ databaseUrl: weir.databaseUrl, env });
+  const tenants = await loadReference(server.baseUrl);
+  const { token: secret } = await createTenantClients(weir, "globex", { readOnly: true });
+  const text = JSON.stringify(tenants.document);
 
-    const methods = operationsOf(reference.document).filter(({ path }) => path.startsWith("/weir."));
-    for (const { path, requestBody, operationId } of methods) {
-      if (!("application/json" in requestBody!.content)) continue;
-      // Each call fails before it does anything, because its body is invalid.
-      const headers = { authorization: `Bearer ${secret}`, "content-type": "application/json" };
-      const reply = await (await fetch(server.baseUrl + path, { method: "POST", headers, body: "[" })).text();
-      const isDenied = reply.includes("TENANT_TOKEN_DENIED");
-      expect([path, path in tenants.document.paths]).toEqual([path, !isDenied]);
-      expect([
-        path,
-        isDenied && new RegExp(String.raw`\b${operationId}(Request|Response)?\b`).test(text),
-      ]).toEqual([path, false]);
-    }
-    expect(routesOf(tenants.document)).toEqual([
-      "get /v1/stats",
-      "get /healthz",
-      "get /readyz",
-      "get /openapi.json",
-    ]);
-    for (const word of ["weir.admin", "AdminService", "IngestService", "OUTBOX_NOT_FOUND", "buf curl"])
-      expect(text).not.toContain(word);
-    const names = Object.keys(tenants.document.components.schemas);
-    expect(names.filter((name) => !text.includes(`"#/components/schemas/${name}"`))).toEqual([]);
+  const methods = operationsOf(reference.document).filter(({ path }) => path.startsWith("/weir."));
+  for (const { path, requestBody, operationId } of methods) {
+    if (!("application/json" in requestBody!.content)) continue;
+    // Each call fails before it does anything, because its body is invalid.
+    const headers = { authorization: `Bearer ${secret}`, "content-type": "application/json" };
+    const reply = await (await fetch(server.baseUrl + path, { method: "POST", headers, body: "[" })).text();
+    const isDenied = reply.includes("TENANT_TOKEN_DENIED");
+    expect([path, path in tenants.document.paths]).toEqual([path, !isDenied]);
+    expect([
+      path,
+      isDenied && new RegExp(String.raw`\b${operationId}(Request|Response)?\b`).test(text),
+    ]).toEqual([path, false]);
+  }
+  expect(routesOf(tenants.document)).toEqual([
+    "get /v1/stats",
+    "get /healthz",
+    "get /readyz",
+    "get /openapi.json",
+  ]);
+  for (const word of ["weir.admin", "AdminService", "IngestService", "OUTBOX_NOT_FOUND", "buf curl"])
+    expect(text).not.toContain(word);
+  const names = Object.keys(tenants.document.components.schemas);
+  expect(names.filter((name) => !text.includes(`"#/components/schemas/${name}"`))).toEqual([]);
 
-    expect(await tenants.fetch("/readyz")).toEqual({ status: 200, body: { status: "ready" } });
-    expect(await tenants.post("/weir.v1.TenantService/GetCurrentTenant", secret, {})).toMatchObject({
-      status: 200,
-    });
-  },
-);
+  expect(await tenants.fetch("/readyz")).toEqual({ status: 200, body: { status: "ready" } });
+  expect(await tenants.post("/weir.v1.TenantService/GetCurrentTenant", secret, {})).toMatchObject({
+    status: 200,
+  });
+});

@@ -145,7 +145,7 @@ describe("a recovery", () => {
     expect(await list(page.nextPageToken)).toMatchObject({ recoveries: [first], nextPageToken: "" });
   });
 
-  it("repeats events whose deliveries have expired only if that is allowed", { tags: "slow" }, async () => {
+  it("repeats events whose deliveries have expired only if that is allowed", async () => {
     await using receiver = await startReceiver();
     const hook = await fixture.webhook({ url: receiver.url });
     await hook.publish("old");
@@ -167,79 +167,71 @@ describe("a recovery", () => {
     expect(new Set(receiver.requests.map(({ headers }) => headers["webhook-id"])).size).toBe(1);
   });
 
-  it(
-    "queues in log order, whatever the event times, and survives a killed worker",
-    { tags: "slow" },
-    async () => {
-      const queue = await fixture.pull({}, { ...NOTHING, ordered: true });
-      const events = Array.from({ length: 1_200 }, (_, index) => ({
-        id: `e${index}`,
-        time: at((1_200 - index) / 10),
-      }));
-      await queue.publish(...events);
-      await widen(queue);
+  it("queues in log order, whatever the event times, and survives a killed worker", async () => {
+    const queue = await fixture.pull({}, { ...NOTHING, ordered: true });
+    const events = Array.from({ length: 1_200 }, (_, index) => ({
+      id: `e${index}`,
+      time: at((1_200 - index) / 10),
+    }));
+    await queue.publish(...events);
+    await widen(queue);
 
-      const recovery = await whileQueueingBlocked(async () => {
-        const started = await start(queue, { dryRun: false });
-        await expect.poll(() => count("delivery.recovery where state = 'RUNNING' and planned")).toBe(1);
-        deliverer.kill();
-        await deliverer.exited;
-        return started;
-      });
-      expect(await rejectionOf(start(queue, { dryRun: false }))).toMatchObject({ reason: "RECOVERY_OPEN" });
-      deliverer = await startDeliverer();
+    const recovery = await whileQueueingBlocked(async () => {
+      const started = await start(queue, { dryRun: false });
+      await expect.poll(() => count("delivery.recovery where state = 'RUNNING' and planned")).toBe(1);
+      deliverer.kill();
+      await deliverer.exited;
+      return started;
+    });
+    expect(await rejectionOf(start(queue, { dryRun: false }))).toMatchObject({ reason: "RECOVERY_OPEN" });
+    deliverer = await startDeliverer();
 
-      expect(await until(recovery, "COMPLETED")).toMatchObject({ counts: { created: 1_200n } });
-      const queued = await sql(
-        fixture.weir,
-        "select event_id from delivery.delivery where source = $1 order by position",
-        [queue.source],
+    expect(await until(recovery, "COMPLETED")).toMatchObject({ counts: { created: 1_200n } });
+    const queued = await sql(
+      fixture.weir,
+      "select event_id from delivery.delivery where source = $1 order by position",
+      [queue.source],
+    );
+    expect(queued.map((row) => row["event_id"])).toEqual(events.map(({ id }) => id));
+    expect(await count("delivery.recovery_item")).toBe(0);
+  });
+
+  it("that cancels survives a killed worker, and spares what was queued after it started", async () => {
+    const { deliveries } = fixture.clients;
+    const queue = await fixture.pull();
+    await queue.publish(...Array.from({ length: 300 }, (_, index) => `e${index}`));
+    await deliverer.stop();
+    const { recovery } = await deliveries.cancelDeliveries({
+      subscription: queue.name,
+      all: true,
+      dryRun: false,
+    });
+    const [again, blocked] = (await queue.deliveries()).slice(-2);
+    await deliveries.cancelDelivery({ name: again!.name });
+    await deliveries.retryDelivery({ name: again!.name });
+    await queue.publish("later");
+
+    const blocker = new pg.Client({ connectionString: fixture.weir.databaseUrl });
+    await blocker.connect();
+    try {
+      await blocker.query(
+        `begin; select from delivery.delivery where id = ${blocked!.name.split("/").at(-1)} for update`,
       );
-      expect(queued.map((row) => row["event_id"])).toEqual(events.map(({ id }) => id));
-      expect(await count("delivery.recovery_item")).toBe(0);
-    },
-  );
-
-  it(
-    "that cancels survives a killed worker, and spares what was queued after it started",
-    { tags: "slow" },
-    async () => {
-      const { deliveries } = fixture.clients;
-      const queue = await fixture.pull();
-      await queue.publish(...Array.from({ length: 300 }, (_, index) => `e${index}`));
-      await deliverer.stop();
-      const { recovery } = await deliveries.cancelDeliveries({
-        subscription: queue.name,
-        all: true,
-        dryRun: false,
-      });
-      const [again, blocked] = (await queue.deliveries()).slice(-2);
-      await deliveries.cancelDelivery({ name: again!.name });
-      await deliveries.retryDelivery({ name: again!.name });
-      await queue.publish("later");
-
-      const blocker = new pg.Client({ connectionString: fixture.weir.databaseUrl });
-      await blocker.connect();
-      try {
-        await blocker.query(
-          `begin; select from delivery.delivery where id = ${blocked!.name.split("/").at(-1)} for update`,
-        );
-        deliverer = await startDeliverer();
-        await expect.poll(() => count("delivery.recovery where cancelled > 0")).toBe(1);
-        deliverer.kill();
-        await deliverer.exited;
-      } finally {
-        await blocker.end();
-      }
       deliverer = await startDeliverer();
-      // All 300 but `again`, which was retried after the cancellation had started.
-      expect((await until(recovery!, "COMPLETED")).counts).toMatchObject({ cancelled: 299n });
-      const left = (await queue.deliveries()).filter(({ state }) => state === DeliveryState.PENDING);
-      expect(left.map(({ name }) => name)).toEqual([again!.name, (await queue.delivery("later")).name]);
-    },
-  );
+      await expect.poll(() => count("delivery.recovery where cancelled > 0")).toBe(1);
+      deliverer.kill();
+      await deliverer.exited;
+    } finally {
+      await blocker.end();
+    }
+    deliverer = await startDeliverer();
+    // All 300 but `again`, which was retried after the cancellation had started.
+    expect((await until(recovery!, "COMPLETED")).counts).toMatchObject({ cancelled: 299n });
+    const left = (await queue.deliveries()).filter(({ state }) => state === DeliveryState.PENDING);
+    expect(left.map(({ name }) => name)).toEqual([again!.name, (await queue.delivery("later")).name]);
+  });
 
-  it("stops when it is cancelled or its subscription is deleted", { tags: "slow" }, async () => {
+  it("stops when it is cancelled or its subscription is deleted", async () => {
     const [kept, deleted] = [await fixture.pull({}, NOTHING), await fixture.pull({}, NOTHING)];
     await kept.publish("1");
     await widen(kept);

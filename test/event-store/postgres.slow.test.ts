@@ -1,0 +1,4 @@
+import { testPostgresStore } from "./postgres/conformance.suite.ts";
+
+// The release tier tries more of the random cases.
+testPostgresStore("slow", 0.05);
