@@ -2,6 +2,7 @@ import { hasAllOf } from "./outputs.ts";
 import { childPath } from "./path.ts";
 import type { StandardSchema } from "./schema.ts";
 import { lettersOf } from "./shapes/fit.ts";
+import type { Leaf } from "./shapes/shape.ts";
 import { SKIPPED_KEYS } from "./shapes/valibot.ts";
 import type { Declarations } from "./suspects.ts";
 import { type Container, isContainer } from "./walk.ts";
@@ -130,8 +131,12 @@ function absentFieldsOf(sent: Container, { declarations }: Input): string[] {
   const leaves = declarations.get(sent);
   // A preprocess may supply a field from other keys.
   if (leaves === undefined || leaves.isPreprocessed) return [];
-  const fields = leaves.certain.flatMap((leaf) => (leaf.kind === "object" ? [...leaf.fields.keys()] : []));
-  return fields.filter((name) => !isSent(sent, name));
+  return leaves.certain.flatMap(fieldsOf).filter((name) => !isSent(sent, name));
+}
+
+/** The fields of an object, and of the object that it is piped into. */
+function fieldsOf(leaf: Leaf | undefined): string[] {
+  return leaf?.kind === "object" ? [...leaf.fields.keys(), ...fieldsOf(leaf.next)] : [];
 }
 
 /** Maps each lost key to its name in the output, if that is another spelling of it, or the only candidate. */

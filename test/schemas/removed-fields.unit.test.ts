@@ -100,6 +100,12 @@ test.each<[string, z.ZodType, unknown, string]>([
     "data.passwordHash",
   ],
   [
+    "a pipe whose second stage has a default",
+    account.pipe(user.extend({ role: text.default("user") }) as Parsed),
+    row,
+    "data.passwordHash",
+  ],
+  [
     "a transform that renames the other fields, one of which has a default inside",
     account
       .extend({ the_owner: z.object({ the_role: text.default("user") }) })
@@ -127,6 +133,22 @@ test.each<[string, z.ZodType, unknown]>([
   [
     "a rename with a conversion",
     z.object({ cents: z.number() }).transform(({ cents }) => ({ euros: cents / 100 })),
+    { cents: 250 },
+  ],
+  [
+    "a conversion whose result a second stage validates",
+    z
+      .object({ cents: z.number() })
+      .transform(({ cents }) => ({ euros: cents / 100 }))
+      .pipe(z.object({ euros: z.number().optional() }) as Parsed),
+    { cents: 250 },
+  ],
+  [
+    "a conversion by a codec",
+    z.codec(z.object({ cents: z.number() }), z.object({ euros: z.number() }), {
+      decode: ({ cents }) => ({ euros: cents / 100 }),
+      encode: ({ euros }) => ({ cents: euros * 100 }),
+    }),
     { cents: 250 },
   ],
   [

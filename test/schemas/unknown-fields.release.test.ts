@@ -3,7 +3,15 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 
 import { installForSuite } from "../support/outbox/library-versions.ts";
-import { type Kit, passwordHash, type Schema, send, testUnknownFields } from "./unknown-fields.suite.ts";
+import {
+  type Kit,
+  type Parsed,
+  passwordHash,
+  REMOVED,
+  type Schema,
+  send,
+  testUnknownFields,
+} from "./unknown-fields.suite.ts";
 
 // The SDK reads the structure of these libraries' schemas, or their JSON Schema. unknown-fields.unit.test.ts has zod.
 
@@ -134,6 +142,18 @@ describe("with Valibot", () => {
   test("a private column is left out inside a wrapper that has no JSON Schema", () => {
     const v = require("valibot");
     expect(send(v.nonNullish(v.nullish(v.object({ id: v.string() }))), row)).toEqual({ id: "1" });
+  });
+
+  test("a default in a pipe's second stage does not pass for a removed field, but a converted field does", () => {
+    const v = require("valibot");
+    const account = v.object({ id: v.string(), passwordHash: v.string() });
+    const user = v.object({ id: v.string(), role: v.optional(v.string(), "user") });
+    expect(() => send(v.pipe(account, user), row)).toThrow(`data.passwordHash: ${REMOVED}`);
+    const converted = v.pipe(
+      account,
+      v.transform(({ id }: Parsed) => ({ id, role: "admin" })),
+    );
+    expect(send(v.pipe(converted, user), row)).toEqual(row);
   });
 
   test("a record's key that the validator skips is sent", () => {

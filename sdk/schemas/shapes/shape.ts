@@ -25,6 +25,8 @@ export interface ObjectShape {
   readonly fields: ReadonlyMap<string, Shape>;
   /** The shape of the value of a key that is no field, or undefined if the schema does not declare that key. */
   readonly rest: (key: string) => Shape | undefined;
+  /** The object that validates this one's output, if no function comes in between. */
+  readonly next?: ObjectShape;
 }
 
 interface ArrayShape {
@@ -74,8 +76,9 @@ export function objectOf<Field>(
   return { kind: "object", fields: new Map(entries), rest: () => rest };
 }
 
-/** Validates with `first` and then with `next`. */
-export function pipeOf(first: Shape, next: Shape): Shape {
+/** Validates with `first` and then with `next`. `isDirect` says that no function changes the value in between. */
+export function pipeOf(first: Shape, next: Shape, isDirect?: boolean): Shape {
+  if (isDirect && first.kind === "object" && next.kind === "object") first = { ...first, next };
   return next === ANY ? first : { kind: "pipe", first, next };
 }
 

@@ -37,9 +37,13 @@ export const SKIPPED_KEYS: ReadonlySet<string> = new Set(["__proto__", "prototyp
 /** Reads the structure of a schema of Valibot. */
 export const shapeOfValibot: (schema: ValibotSchema) => Shape = cached((schema) => {
   const stages = schema.pipe?.filter(({ kind }) => kind === "schema").map(shapeOfValibot);
-  const shape = stages?.reduce(pipeOf) ?? read(schema);
+  const shape = stages?.reduce((first, next) => pipeOf(first, next, !hasTransform(schema))) ?? read(schema);
   return "fallback" in schema ? { kind: "fallback", inner: shape } : shape;
 });
+
+function hasTransform({ kind, pipe = [] }: ValibotSchema): boolean {
+  return kind === "transformation" || pipe.some(hasTransform);
+}
 
 function read(schema: ValibotSchema): Shape {
   const rest = schema.rest && shapeOfValibot(schema.rest);

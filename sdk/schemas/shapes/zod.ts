@@ -42,6 +42,8 @@ interface Definition {
   readonly innerType: ZodSchema;
   readonly in: ZodSchema;
   readonly out: ZodSchema;
+  /** The function between the two stages of a codec. */
+  readonly transform?: unknown;
   readonly schema: ZodSchema;
   readonly effect: { readonly type: string };
   getter(): ZodSchema;
@@ -105,9 +107,12 @@ function read(schema: ZodSchema): Shape {
     case "lazy":
       return deferred(() => shapeOfZod(def.getter()));
     case "pipe":
-    case "pipeline":
+    case "pipeline": {
       // `z.json()` says no more about fields than `z.unknown()` does, so the next stage decides which keys count.
-      return pipeOf(isAnyJson(def.in) ? ANY : shapeOfZod(def.in), shapeOfZod(def.out));
+      const first = isAnyJson(def.in) ? ANY : shapeOfZod(def.in);
+      const isDirect = "shape" in def.in && !def.transform;
+      return pipeOf(first, shapeOfZod(def.out), isDirect);
+    }
     case "effects":
       return def.effect.type === "preprocess" ? pipeOf(ANY, shapeOfZod(def.schema)) : shapeOfZod(def.schema);
     default:
