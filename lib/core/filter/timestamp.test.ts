@@ -34,6 +34,9 @@ test.each([
   "2026-12-01T09:00Z",
   "2026-12-01 09:00:00.5+01",
   "2026-12-01 09:00:00 -0800",
+  "2026-12-01 09:00:00 +0100 CET",
+  "2026-12-01T09:00:00+01:00[Europe/Paris]",
+  "2026-12-01T09:00:00,5+01:00",
 ])("ordering against %s, which has an offset but is not in RFC 3339, is refused", (time) => {
   expect(parseFilter(`data.at >= "${time}"`)).toMatchObject({
     violations: [{ description: expect.stringContaining("This would compare times as text") }],

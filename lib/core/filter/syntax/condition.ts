@@ -85,7 +85,7 @@ function reportTimeAsText(scanner: Scanner, { position, field, op, value }: Cond
   const isRelative = !value.isQuoted && RELATIVE_TIME.test(text);
   if (!isRelative && !TIME_WITH_OFFSET.test(text)) return false;
   const description =
-    "This would compare times as text, which can put them in the wrong order. timestamp() compares instants, if both are in RFC 3339. If the field has another form, write the value in that form, without an offset.";
+    "This would compare times as text, which can put them in the wrong order. timestamp() compares instants, if both are in RFC 3339. If the field has another form and always the same offset, write the value in that form, without the offset.";
   const suggestion = `timestamp(${printedField(field)}) ${op} ${isRelative ? text : `"${text}"`}`;
   const isValid = isRelative || parseTimestamp(text) !== undefined;
   scanner.report(position, description, isValid ? { suggestion } : {});
@@ -93,8 +93,9 @@ function reportTimeAsText(scanner: Scanner, { position, field, op, value }: Cond
 }
 
 const RELATIVE_TIME = /^now(?:[+-]|$)/i;
-/** RFC 3339, and the looser forms that `strftime` and databases write, such as "2026-12-01 09:00:00+01". */
-const TIME_WITH_OFFSET = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)? ?(?:Z|[+-]\d\d(?::?\d\d)?)$/i;
+/** RFC 3339, and the looser forms that programs write, such as "2026-12-01 09:00:00+01", perhaps followed by a zone's name. */
+const TIME_WITH_OFFSET =
+  /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:[.,]\d+)?)? ?(?:Z|[+-]\d\d(?::?\d\d)?)(?:$|[[ ])/i;
 
 /** Expands `data.PATH:VALUE`, which matches the value at the path or any element of an array at the path. */
 function hasFilter(scanner: Scanner, position: number, field: DataField, value: Literal): Filter | undefined {
