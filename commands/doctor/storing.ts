@@ -3,9 +3,13 @@ import { openDoctorPool } from "#postgres/diagnose.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { silentLogger } from "#runtime/log.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
-import { takeSnapshot } from "../../server/consumers/snapshot.ts";
+import { judgeLog, type LossSources } from "../../server/accounting/losses.ts";
+import { type GroupSnapshot, takeSnapshot } from "../../server/consumers/snapshot.ts";
 import { createCheckpointAges } from "../../server/status/checkpoint-ages.ts";
+import { type StatusFinding } from "../../server/status/finding.ts";
+import { checkLosses } from "../../server/status/losses.ts";
 import { findStalls } from "../../server/status/storing.ts";
 
 /** Reports accepted events that are not being stored, by the same rule as the status. It needs no running server. */
@@ -26,9 +30,23 @@ export async function checkStoring(
       snapshot,
       await createCheckpointAges(database, persist)(signal),
     );
-    return findings.map((each) => ({ ...each, check: "Storing" }));
+    // The check of Kafka's topics reports a topic that was recreated there.
+    const replaced = eventLogKind(config) === "kafka" ? [] : await findReplacedLog(sources, snapshot, signal);
+    return [...replaced, ...findings].map((each) => ({ ...each, check: "Storing" }));
   } catch {
     // The other checks report a database or a log that is unavailable or not set up.
     return [];
   }
+}
+
+/** Reports a log that is not the one that the group has read. The group then stores nothing, but `findStalls` leaves that out. */
+async function findReplacedLog(
+  sources: LossSources,
+  snapshot: GroupSnapshot,
+  signal: AbortSignal,
+): Promise<StatusFinding[]> {
+  const { identity } = await judgeLog(sources, snapshot.checkpoints, snapshot.log?.ranges);
+  if (identity !== "replaced") return [];
+  const losses = await checkLosses(sources, snapshot, signal);
+  return losses.filter(({ code }) => code === "TOPIC_REPLACED");
 }

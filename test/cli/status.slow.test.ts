@@ -361,3 +361,11 @@ test("a transaction is old by its age, or by the transactions since if the role 
     ]);
   await db.query("rollback");
 });
+
+// This test comes last, because the change records a loss.
+test("the doctor reports a log that is not the one that the group has read", async () => {
+  const { weir } = fixture;
+  await db.query("update consumer.checkpoint set log_id = 'another'");
+  const check = weir.eventLog === "kafka" ? `Kafka topic ${weir.topic}` : "Storing";
+  expect(await doctor(weir, check)).toMatchObject(problem("was recreated"));
+});
