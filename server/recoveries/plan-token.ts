@@ -41,7 +41,7 @@ export function decodePlanToken(token: string, request: PlannedRequest): Snapsho
     throw invalidField(
       "plan_token",
       "INVALID_REQUEST",
-      "The plan was made for another request, before the filter of the subscription was changed, or before the database was restarted or restored. Make a new plan.",
+      "The token is incomplete, or its plan was made for another request or before the database was restarted or restored. A recovery's plan also ends when the filter of the subscription changes. Make a new plan.",
     );
   const offsets = Array.from(
     ends.matchAll(/(\d+):(\d+)/g),
